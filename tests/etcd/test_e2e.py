@@ -49,7 +49,7 @@ FAILURES = {
         "the interval of progress reports is fixed": "WatchDelayForPeriodic",
         "the history does not count towards the quota, and a full store raises no alarm": "CtlV3Alarm|HTTPHealth|HTTPLivez",
         "it expects 2 as the first term": "MaintenanceHash$",
-        "etcdctl cannot read the backup that it has saved": "(CtlV3Snapshot|BeforeRestore|Issue6361)$",
+        "it starts on a directory that etcd's own restore has created": "Issue6361$",
         "it counts the history among the keys of a backup": "SnapshotEtcdutl",
         "it expects etcd_mvcc_put_total, and the version 3.5.16": "V3Metrics",
         "--max-concurrent-streams is ignored": "ReachLimit",

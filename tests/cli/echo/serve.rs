@@ -251,6 +251,7 @@ fn stalled_client_delays_shutdown_by_at_most_five_seconds() {
 
 /// `timeout` sends each signal twice.
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the wait is what the test is about")]
 fn repeated_sigterm_leaves_a_second_for_the_summary() {
     let (mut server, non_reader) = server_with_stalled_client();
     let began = Instant::now();
@@ -265,6 +266,7 @@ fn repeated_sigterm_leaves_a_second_for_the_summary() {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the wait is what the test is about")]
 fn second_signal_stops_server_after_the_time_for_a_summary() {
     for (name, code, millis) in [("TERM", 143, 1000), ("INT", 130, 100)] {
         let (mut server, _non_reader) = server_with_stalled_client();

@@ -139,7 +139,7 @@ fn sweep(flags: &'static str, work: fn(&mut Bench) -> bool) {
                 break;
             }
         }
-        println!("{} points (power cut: {cuts_power}, etcd: {is_etcd})", bench.point - 1);
+        eprintln!("{} points (power cut: {cuts_power}, etcd: {is_etcd})", bench.point - 1);
         assert!(bench.point > 5, "the calls are counted");
     }
 }
