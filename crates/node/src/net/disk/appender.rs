@@ -10,7 +10,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 
 use super::error::Error;
-use super::segment::{BLOCK, Segment, open_direct};
+use super::segment::{BLOCK, Segment, open_direct, write_zeros};
 
 /// Appends to one log file.
 #[derive(Debug)]
@@ -48,11 +48,15 @@ impl Appender {
         self.direct.is_some()
     }
 
-    /// Writes `bytes` durably at `offset`, which must be where the previous append ended.
-    pub(super) fn append(&mut self, segment: &Segment, bytes: &[u8], offset: u64) -> Result<(), Error> {
-        let Some(file) = &self.direct else { return segment.write_durably(bytes, offset) };
+    /// Writes `bytes` durably at `offset`, which must be where the previous append ended, and after them at least this many `zeros`.
+    pub(super) fn append(&mut self, segment: &Segment, bytes: &[u8], offset: u64, zeros: u64) -> Result<(), Error> {
+        let Some(file) = &self.direct else {
+            let end = offset + bytes.len() as u64;
+            write_zeros(&segment.file, end, end + zeros, || ()).map_err(Error::io("write to", &segment.path))?;
+            return segment.write_durably(bytes, offset);
+        };
         let end = self.durable_bytes + bytes.len();
-        let blocks = self.blocks.first(end.next_multiple_of(BLOCK));
+        let blocks = self.blocks.first((end + zeros as usize).next_multiple_of(BLOCK));
         blocks[self.durable_bytes..end].copy_from_slice(bytes);
         blocks[end..].fill(0); // unused space in the log file must stay zero
         let written = file.write_all_at(blocks, offset - self.durable_bytes as u64);

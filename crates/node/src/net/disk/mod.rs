@@ -5,7 +5,8 @@
 //! - `log`: the API for drivers, and the write path;
 //! - `options`, `error`: configuration and errors;
 //! - `frame`: the format of one durable write, and how to distinguish a torn write from corruption (no I/O);
-//! - `segment`: the files that hold frames, which are filled with zeros before use;
+//! - `segment`: the files that hold frames, which are preallocated;
+//! - `traffic`: whether that writes zeros;
 //! - `background`: throttled threads that fill and remove segments;
 //! - `appender`: one write and one fdatasync per frame;
 //! - `recovery`: reads the log back, truncates a torn tail and rejects corruption;
@@ -50,6 +51,7 @@ mod segment;
 mod space;
 #[cfg(test)]
 mod tests;
+mod traffic;
 
 pub(crate) use compaction::{WITNESS, first_segment, has_segment, witnesses};
 pub use error::Error;

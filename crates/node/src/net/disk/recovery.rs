@@ -14,6 +14,7 @@ use super::frame::{self, LogOffset, Rest, Scan};
 use super::log::Log;
 use super::options::Options;
 use super::segment::{self, Access, Removing, Segment};
+use super::traffic::{Fill, Traffic};
 
 /// An incomplete write at the end of the log (a torn tail), which recovery overwrote with zeros.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -148,7 +149,7 @@ impl Recovery {
                 (read.segment, read.end as u64, cut)
             }
             None => {
-                let filled = segment::fill(&dir, self.options.segment_bytes, || ())?;
+                let (filled, _) = segment::fill(&dir, self.options.segment_bytes, Fill::Zeros, || ())?;
                 (Segment::create(&dir, filled, 1, self.options, 0)?, segment::HEADER_BYTES as u64, None)
             }
         };
@@ -158,6 +159,8 @@ impl Recovery {
         let log = Log {
             dir,
             options: self.options,
+            written_to: if segment.number == 1 { segment.size } else { offset }, // only the first segment always has zeros
+            traffic: Traffic::default(),
             segment,
             appender,
             offset,

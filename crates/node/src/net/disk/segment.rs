@@ -2,7 +2,8 @@
 //!
 //! A new segment starts as `next.tmp`. That file is filled with zeros, gets its header and is renamed, with an fsync after each step. A
 //! crash therefore leaves a complete segment or a `next.tmp`, and the next start removes the latter. Writing the zeros in advance means
-//! that a later fdatasync flushes only data and no metadata (file size or extents).
+//! that a later fdatasync flushes only data and no metadata (file size or extents). [`traffic`](super::traffic) omits them where that gains
+//! little.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -16,6 +17,7 @@ use super::background::{Background, Throttle};
 use super::error::Error;
 use super::frame::{Seal, ZEROS};
 use super::options::Options;
+use super::traffic::Fill;
 use crate::net::private;
 use netbelt_base::atomic_file::dir_of;
 
@@ -137,13 +139,13 @@ impl Segment {
     }
 }
 
-/// A background thread that fills the next segment's file with zeros.
-pub(super) type Filling = Background<Result<File, Error>>;
+/// A background thread that preallocates the next segment's file.
+pub(super) type Filling = Background<Result<(File, Fill), Error>>;
 
 /// Starts to preallocate the next segment in the background. Fails only if the thread cannot be spawned.
-pub(super) fn start_filling(dir: &Path, size: u64) -> io::Result<Filling> {
+pub(super) fn start_filling(dir: &Path, size: u64, how: Fill) -> io::Result<Filling> {
     let dir = dir.to_path_buf();
-    Background::start("log-fill", move |throttle| fill(&dir, size, || throttle.pause(LOG_FILL_PAUSE)))
+    Background::start("log-fill", move |throttle| fill(&dir, size, how, || throttle.pause(LOG_FILL_PAUSE)))
 }
 
 /// Background threads that remove obsolete segments.
@@ -207,11 +209,16 @@ pub(super) fn sparse(dir: &Path, size: u64) -> Result<File, Error> {
     Ok(file)
 }
 
-/// Preallocates the next segment by writing `size` zeros durably to `next.tmp`. Calls `pause` after each chunk. Uses direct I/O if
-/// possible, because the zeros need not be cached.
-pub(super) fn fill(dir: &Path, size: u64, mut pause: impl FnMut()) -> Result<File, Error> {
+/// Preallocates `size` bytes durably in `next.tmp`, and also returns how it has done so. Calls `pause` after each chunk of zeros. Uses
+/// direct I/O if possible, because the zeros need not be cached.
+pub(super) fn fill(dir: &Path, size: u64, how: Fill, mut pause: impl FnMut()) -> Result<(File, Fill), Error> {
     let path = dir.join(NEXT);
     let filled = private::file().read(true).truncate(true).open(&path).and_then(|file| {
+        if how == Fill::Allocate
+            && let Some(allocated) = netbelt_os::disk::allocate(&file, 0, size)
+        {
+            return allocated.and_then(|()| file.sync_all()).map(|()| (file, how));
+        }
         let written = open_direct(&path, size)?.map(|direct| write_zeros(&direct, 0, size, &mut pause));
         match written {
             // Some file systems accept `O_DIRECT` on open but reject the write.
@@ -220,7 +227,7 @@ pub(super) fn fill(dir: &Path, size: u64, mut pause: impl FnMut()) -> Result<Fil
             None => write_zeros(&file, 0, size, pause)?,
         }
         file.sync_all()?;
-        Ok(file)
+        Ok((file, Fill::Zeros))
     });
     filled.map_err(|error| {
         // Free the space, because the disk may be full. If the removal fails, the next start removes the file.

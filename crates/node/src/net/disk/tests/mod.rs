@@ -505,6 +505,31 @@ fn log_is_rejected_if_record_length_is_wrong() {
     assert_eq!(error_position(root.path(), options(1024)), Some((1, 64)));
 }
 
+#[test]
+fn small_frames_write_zeros_ahead_in_a_segment_without_them() {
+    let root = tempfile::tempdir().unwrap();
+    let (dir, options) = (root.path().join("log"), options(1 << 20));
+    let (mut log, _) = open(&dir, options).expect("open");
+    let mut expected = Records::new();
+    let mut add = |log: &mut Log, bytes: usize| {
+        expected.push(vec![(expected.len() % 255 + 1) as u8; bytes]);
+        append(log, &expected[expected.len() - 1..]);
+    };
+    while log.segment.number < 3 {
+        add(&mut log, 100_000);
+    }
+    // Other systems cannot allocate without writing.
+    let is_allocated = netbelt_os::disk::allocate(&tempfile::tempfile().unwrap(), 0, 1).is_some();
+    assert_eq!(log.written_to, if is_allocated { log.offset } else { 1 << 20 });
+    for number in 0..2000 {
+        add(&mut log, 1000);
+        assert!(number != 20 || log.written_to > log.offset + 200_000);
+    }
+    assert_eq!((log.segment.number, log.written_to), (5, 1 << 20), "small frames get zeros again");
+    drop(log);
+    assert_eq!(reopened(&dir, options), (expected, None));
+}
+
 /// Direct I/O writes whole blocks, so an append rewrites the end of the previous frame.
 #[test]
 fn direct_io_preserves_earlier_records_in_same_block() {
