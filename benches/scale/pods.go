@@ -159,7 +159,7 @@ func countWrittenBytes(c *cluster) {
 	*limit *= 10
 	count := scaled(100_000)
 	p := c.storePods(count, count)
-	periodsEnded := func() int { return int(p.swappedBytes.Load()) / max(minPeriodBytes, count*meanPodBytes/2) }
+	periodsEnded := func() int { return int(p.swappedBytes.Load()) / max(minPeriodBytes, count*meanPodBytes) }
 	if *store == "netbelt" {
 		parallel(memberCount, memberCount, func(member int) { c.request("POST", clientPort+member, "/snapshot?timeout=60s") })
 		port := clientPort + c.leader

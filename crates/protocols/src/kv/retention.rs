@@ -10,7 +10,7 @@ use crate::protocol::Time;
 /// Number of samples in a window.
 const SAMPLES: u32 = 32;
 /// The history grows only if the disk has this many spare bytes for each added byte. The reserve, two snapshots and the log take about
-/// four, so the growth does not undo its own condition.
+/// five, so the growth does not undo its own condition.
 const DISK_PER_BYTE: u64 = 8;
 
 /// Measures how much of the history is recent. Followers do so too, so that a new leader continues where the old one stopped.

@@ -2,7 +2,7 @@
 //!
 //! Snapshots are read from views of the state, one chunk at a time, so that writes can continue in between.
 //!
-//! A node writes a local snapshot after it has applied a configured number of bytes. The threshold is at least half the size of the
+//! A node writes a local snapshot after it has applied a configured number of bytes. The threshold is at least the size of the
 //! previous snapshot, so that a large state is not rewritten for only a few changes. A node with little memory writes it earlier, because a
 //! restart reads the log after the snapshot into memory.
 
@@ -121,6 +121,6 @@ impl<A: Application> Snapshots<A> {
     }
 
     pub(super) fn is_due(&self, limits: &Limits) -> bool {
-        self.applied_bytes >= self.interval_bytes.max(self.latest_bytes / 2) || self.applied_memory >= limits.log / 2
+        self.applied_bytes >= self.interval_bytes.max(self.latest_bytes) || self.applied_memory >= limits.log / 2
     }
 }
