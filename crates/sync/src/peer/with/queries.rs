@@ -79,7 +79,8 @@ pub(super) async fn retrieve(
     let is_there = |entry: &Entry| !matches!(*entry, Entry::File { content, size, .. } if !has(content, size));
     let rules = LazyCell::new(|| IgnoreRules::read(&disk).unwrap_or_default().0);
     versions.retain_mut(|(path, entry)| {
-        if is_there(entry) {
+        // Examining a content is slow, and decides nothing in most restores.
+        if !(may_lack_ignored || is_head) || is_there(entry) {
             return true;
         }
         if may_lack_ignored && rules.is_ignored(path, false) {
