@@ -57,6 +57,12 @@ pub fn can_flush_all(directory: impl AsFd) -> bool {
     false
 }
 
+/// Returns true if each change sets a ctime from this machine's clock.
+pub fn has_local_ctimes(directory: impl AsFd) -> bool {
+    return_on_linux!(linux::file_systems::has_local_ctimes(directory));
+    false
+}
+
 /// Flushes the whole file system. The portable `sync` cannot do that, because it may return early and reports no errors.
 pub fn flush_all(directory: impl AsFd) -> io::Result<()> {
     return_on_linux!(linux::file_systems::flush(directory));

@@ -31,7 +31,8 @@ use macos as native;
 pub use attributes::{copy_attributes, create_alike, lacks_modes, set_mode};
 pub use bell::Bell;
 pub use contents::{
-    can_flush_all, copy_range, flush_all, flush_and_evict, next_data, reopen, send_to_device, share, widen_pipe,
+    can_flush_all, copy_range, flush_all, flush_and_evict, has_local_ctimes, next_data, reopen, send_to_device, share,
+    widen_pipe,
 };
 pub use directory_watches::DirectoryWatches;
 pub use entries::{for_each_entry, has_unique_inode, open_below, rename, search_flags, short_path, status, status_at};

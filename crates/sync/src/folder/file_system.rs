@@ -212,6 +212,12 @@ pub trait FileSystem {
         true
     }
 
+    /// Returns true if each change in the file system that contains `_directory` sets a ctime from this machine's clock.
+    #[doc(hidden)]
+    fn has_local_ctimes(&self, _directory: &RelPath) -> bool {
+        false
+    }
+
     /// Flushes the whole file system that contains `_directory`.
     #[doc(hidden)]
     fn sync_all_at(&self, _directory: &RelPath) -> io::Result<()> {

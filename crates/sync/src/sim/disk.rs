@@ -53,6 +53,7 @@ impl SimDisk {
             space,
             errors,
             can_sync_all: true,
+            whole_flushes: 0,
             is_apfs: false,
             on_device: Vec::new(),
             device: 1,
@@ -109,6 +110,11 @@ impl SimDisk {
     pub(crate) fn imitate_apfs(&self) {
         self.break_sync_all();
         self.state.borrow_mut().is_apfs = true;
+    }
+
+    #[cfg(test)]
+    pub(crate) fn whole_flushes(&self) -> usize {
+        self.state.borrow().whole_flushes
     }
 
     /// Makes a flush of the whole file system succeed without an effect.
@@ -482,6 +488,7 @@ impl FileSystem for SimDisk {
 
     fn sync_all(&self) -> io::Result<()> {
         let mut state = self.call(&[])?;
+        state.whole_flushes += 1;
         if state.can_sync_all {
             state.inodes.sync_all();
         }
@@ -490,6 +497,10 @@ impl FileSystem for SimDisk {
 
     fn can_sync_all(&self, _directory: &RelPath) -> bool {
         self.state.borrow().can_sync_all
+    }
+
+    fn has_local_ctimes(&self, _directory: &RelPath) -> bool {
+        true
     }
 
     fn make_directory(&self, path: &RelPath, mode: u32) -> io::Result<()> {

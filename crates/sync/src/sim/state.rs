@@ -27,6 +27,7 @@ pub(super) struct State {
     pub(super) space: u64,
     /// False if a flush of the whole file system does nothing, as with FUSE.
     pub(super) can_sync_all: bool,
+    pub(super) whole_flushes: usize,
     /// True for APFS on macOS: both Unicode forms find a name, which keeps its own form, and writes are not reported.
     pub(super) is_apfs: bool,
     /// Inodes that become durable with the next flush of any file.

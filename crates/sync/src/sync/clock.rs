@@ -1,7 +1,12 @@
 //! The two clocks of the engine.
 
+use std::time::Duration;
+
 use crate::merge::WallTime;
 use netbelt_protocols::protocol::Time;
+
+/// Two writes within this time may get the same timestamp from the file system.
+pub(super) const TIMESTAMP_GRANULARITY: Duration = Duration::from_secs(2);
 
 /// The current time, as supplied by the caller.
 #[derive(Clone, Copy, Debug, Default)]

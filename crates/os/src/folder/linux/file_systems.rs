@@ -9,6 +9,7 @@ use rustix::fs::{fstatfs, fsync, syncfs};
 const FAT: u64 = 0x4d44;
 const EXFAT: u64 = 0x2011_bab0;
 const FUSE: u64 = 0x6573_5546;
+const NFS: u32 = 0x6969;
 
 /// The types, from `statfs(2)` and OpenZFS, for which `syncfs` is enough.
 const RELIABLE: [u32; 9] = [
@@ -20,7 +21,7 @@ const RELIABLE: [u32; 9] = [
     0xca45_1a4e, // bcachefs
     0x794c_7630, // overlayfs
     0x0102_1994, // tmpfs
-    0x6969,      // NFS
+    NFS,
 ];
 
 fn type_of(directory: impl AsFd) -> Option<u32> {
@@ -33,6 +34,10 @@ fn is_fat(kind: u32) -> bool {
 
 pub(crate) fn reaches_disk(directory: impl AsFd) -> bool {
     type_of(directory).is_some_and(|kind| RELIABLE.contains(&kind) || is_fat(kind))
+}
+
+pub(crate) fn has_local_ctimes(directory: impl AsFd) -> bool {
+    type_of(directory).is_some_and(|kind| RELIABLE.contains(&kind) && kind != NFS)
 }
 
 pub(crate) fn flush(directory: impl AsFd) -> io::Result<()> {

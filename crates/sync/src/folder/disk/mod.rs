@@ -510,6 +510,10 @@ impl FileSystem for Disk {
         self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY).is_ok_and(os::can_flush_all)
     }
 
+    fn has_local_ctimes(&self, directory: &RelPath) -> bool {
+        self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY).is_ok_and(os::has_local_ctimes)
+    }
+
     fn sync_all_at(&self, directory: &RelPath) -> io::Result<()> {
         os::flush_all(self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY)?)
     }

@@ -14,7 +14,6 @@ use std::io;
 
 use super::Notice;
 use super::index::IndexEntry;
-use super::recovery::flush::Flush;
 use super::shared::Shared;
 use super::todo::{INSTALL_RETRY_DELAY, LocalChange};
 use crate::folder::FileSystem;
@@ -42,10 +41,12 @@ fn pair_renames(found: &BTreeMap<RelPath, LocalChange>) -> Vec<(&RelPath, &Local
 /// - A new file is lost, and the next scan reports it as deleted.
 /// - A rename is reverted. The next scan reports the new name as deleted, and the peers have already deleted the old name.
 fn flush_changes<F: FileSystem>(shared: &Shared<F>, found: &BTreeMap<RelPath, LocalChange>) -> io::Result<()> {
-    let mut flush = Flush::new(&shared.disk);
+    let mut flush = shared.start_flush();
     for (path, change) in found {
         match (&change.entry, change.stamp) {
-            (Some(Entry::File { .. }), Some(stamp)) if change.from.is_none() => flush.add_entry(stamp.device, path)?,
+            (Some(Entry::File { .. }), Some(stamp)) if change.from.is_none() && !flush.is_covered(path, stamp) => {
+                flush.add_entry(stamp.device, path)?;
+            }
             (Some(_), _) => {}
             (None, _) => flush.add_name(shared.device_around(path), path)?,
         }

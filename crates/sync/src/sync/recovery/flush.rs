@@ -3,8 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use super::coverage::Coverage;
 use crate::folder::{FileSystem, Kind, is_absent};
 use crate::merge::RelPath;
+use crate::sync::clock::Clock;
+use crate::sync::index::Stamp;
 use crate::sync::shared::Shared;
 use netbelt_protocols::mutant;
 
@@ -19,6 +22,10 @@ pub(crate) struct Flush<'a, F> {
     disk: &'a F,
     /// By device. `None` after the whole file system has been flushed.
     groups: BTreeMap<u64, Option<Group>>,
+    /// The earlier flushes, and a time before this one.
+    coverage: Option<(&'a Coverage, Clock)>,
+    /// The result of the latest [`Self::is_settled`].
+    settled: Option<(RelPath, bool)>,
 }
 
 #[derive(Default)]
@@ -30,7 +37,27 @@ struct Group {
 
 impl<'a, F: FileSystem> Flush<'a, F> {
     pub(crate) const fn new(disk: &'a F) -> Self {
-        Self { disk, groups: BTreeMap::new() }
+        Self { disk, groups: BTreeMap::new(), coverage: None, settled: None }
+    }
+
+    /// Returns true if an earlier flush has made the state `stamp` of `path` durable, with its name.
+    ///
+    /// A moved directory brings old files, so the directories must be as old. The root is left out, because `.sync` has just changed it.
+    pub(in crate::sync) fn is_covered(&mut self, path: &RelPath, stamp: Stamp) -> bool {
+        self.coverage.is_some_and(|(coverage, _)| coverage.covers(stamp.device, stamp.ctime))
+            && (self.is_settled(path.parent().unwrap_or_default()) || mutant!("sync_flush_covers_a_moved_directory"))
+    }
+
+    fn is_settled(&mut self, directory: RelPath) -> bool {
+        if self.settled.as_ref().is_none_or(|(latest, _)| *latest != directory) {
+            let is_old = |at: RelPath| {
+                let stat = self.disk.stat(&at).ok().zip(self.coverage);
+                stat.is_some_and(|(stat, (coverage, _))| coverage.covers(stat.device, stat.ctime))
+            };
+            let is_settled = directory.ancestors().chain([directory.clone()]).filter(|at| !at.is_root()).all(is_old);
+            self.settled = Some((directory, is_settled));
+        }
+        self.settled.as_ref().is_some_and(|(_, is_settled)| *is_settled)
     }
 
     /// Adds the content and the attributes of `path`, but not its name.
@@ -49,7 +76,7 @@ impl<'a, F: FileSystem> Flush<'a, F> {
         add(group);
         if group.entries.len() + group.directories.len() > MAX_SINGLE_FLUSHES
             && !std::mem::replace(&mut group.has_tried_all, true)
-            && sync_all_around(self.disk, device, path)?
+            && sync_all_around(self.disk, device, path, self.coverage)?
         {
             *slot = None;
         }
@@ -63,7 +90,7 @@ impl<'a, F: FileSystem> Flush<'a, F> {
         for (device, group) in self.groups.into_iter().filter_map(|(device, group)| Some((device, group?))) {
             let failures = group.flush(self.disk)?;
             if let Some((path, _)) = failures.first_key_value()
-                && !sync_all_around(self.disk, device, path)?
+                && !sync_all_around(self.disk, device, path, self.coverage)?
             {
                 all.extend(failures);
             }
@@ -121,19 +148,33 @@ fn sync_nearest(disk: &impl FileSystem, directory: &RelPath) -> io::Result<()> {
 }
 
 /// Flushes the whole file system `device`, on which `path` is or was. Returns false if that is not possible.
-fn sync_all_around(disk: &impl FileSystem, device: u64, path: &RelPath) -> io::Result<bool> {
+fn sync_all_around(
+    disk: &impl FileSystem,
+    device: u64,
+    path: &RelPath,
+    coverage: Option<(&Coverage, Clock)>,
+) -> io::Result<bool> {
     // `.sync` stands in for the root, which has another device number if it is a mount point.
     let mut candidates = [RelPath::private("tmp"), path.clone()].into_iter().chain(path.ancestors());
     let is_on_it = |at: &RelPath| disk.stat(at).is_ok_and(|stat| stat.kind == Kind::Directory && stat.device == device);
     match candidates.find(is_on_it) {
         Some(directory) if disk.can_sync_all(&directory) || mutant!("sync_trusts_syncfs") => {
-            disk.sync_all_at(&directory).map(|()| true)
+            disk.sync_all_at(&directory)?;
+            if let Some((coverage, began)) = coverage.filter(|_| disk.has_local_ctimes(&directory)) {
+                coverage.on_flushed(device, began);
+            }
+            Ok(true)
         }
         Some(_) | None => Ok(false),
     }
 }
 
 impl<F: FileSystem> Shared<F> {
+    /// Returns a flush that knows of the earlier ones.
+    pub(in crate::sync) fn start_flush(&self) -> Flush<'_, F> {
+        Flush { coverage: Some((&self.coverage, self.clock)), ..Flush::new(&self.disk) }
+    }
+
     /// Returns the device of the directory that holds, or held, `path`.
     pub(in crate::sync) fn device_around(&self, path: &RelPath) -> u64 {
         let stamp = path.ancestors().find_map(|directory| self.index.get(&directory)?.stamp);
@@ -159,16 +200,20 @@ impl<F: FileSystem> Shared<F> {
             return Ok(());
         }
         self.log.sync(&self.disk)?;
-        let mut flush = Flush::new(&self.disk);
+        let mut flush = self.start_flush();
         let mut last = (RelPath::root(), self.index.device());
         for (path, stamp) in self.index.unflushed() {
             if !path.is_in(&last.0) {
                 last = (path.parent().unwrap_or_default(), self.device_around(path));
             }
-            if let Some(stamp) = stamp {
+            let is_covered = stamp.is_some_and(|stamp| flush.is_covered(path, stamp));
+            if let Some(stamp) = stamp.filter(|_| !is_covered) {
                 flush.add_entry(stamp.device, path)?;
             }
-            flush.add_name(last.1, path)?;
+            // The stamp of an installed file can be from before its rename, which then shows only in its directory.
+            if !is_covered || path.parent().is_none_or(|parent| parent.is_root()) {
+                flush.add_name(last.1, path)?;
+            }
         }
         let mut failures = flush.finish()?;
         // A file system that is mounted inside receives no changes, and its failure must not stop the engine.

@@ -1,7 +1,9 @@
 //! Recovers from a crash, after which the files, the index and the event log may disagree.
 //!
-//! `state` and `leftovers` distinguish local changes from unfinished installs. `flush` limits what a power failure can undo.
+//! `state` and `leftovers` distinguish local changes from unfinished installs. `flush` limits what a power failure can undo, and
+//! `coverage` spares it the files that are durable already.
 
+pub(super) mod coverage;
 pub(super) mod flush;
 pub(super) mod leftovers;
 pub(super) mod state;

@@ -18,6 +18,7 @@ use crate::folder::{FailedEntry, FileHasher, FileSystem, Kind, Listing, Manifest
 use crate::merge::path_map::PathMap;
 use crate::merge::{ContentId, Entry, OnDisk, PRIVATE, RelPath};
 use crate::sync::Notice;
+use crate::sync::clock::TIMESTAMP_GRANULARITY;
 use crate::sync::index::{IndexEntry, Stamp};
 use crate::sync::recovery::leftovers::{has_leftover_attributes, leftover, may_be_lost};
 use crate::sync::rules::Editor;
@@ -32,8 +33,6 @@ const NO_DISK: &str = "it is on another file system than before, and its files a
 const MAX_WRITER_WAIT: Duration = Duration::from_secs(10);
 /// Time within which the file system watcher is expected to report a rename.
 pub(in crate::sync) const WATCHER_LATENCY: Duration = Duration::from_secs(1);
-/// Two writes within this time may get the same timestamp from the file system.
-pub(super) const TIMESTAMP_GRANULARITY: Duration = Duration::from_secs(2);
 /// Files up to this size are hashed in one step. Larger files are hashed incrementally, between other work.
 const MAX_ONE_STEP_SIZE: u64 = 1 << 20;
 const BYTES_PER_STEP: usize = 4 << 20;

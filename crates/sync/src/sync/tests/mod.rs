@@ -3,6 +3,7 @@
 mod apfs;
 mod bad_entries;
 mod busy;
+mod coverage;
 mod full_disk;
 mod ignoring;
 mod in_step;
