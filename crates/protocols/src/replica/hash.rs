@@ -108,7 +108,7 @@ impl Replica {
         out: &mut Effects<Self>,
     ) {
         let reported = &mut self.hashing.follower_hashes;
-        if !self.log.contains(at) || at.reach() < reported.0.reach() {
+        if !self.log.had(at) || at.reach() < reported.0.reach() {
             return; // the hash is stale, or refers to an entry that this log lacks
         }
         if at != reported.0 {

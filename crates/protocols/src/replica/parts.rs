@@ -139,7 +139,8 @@ impl OwnSnapshot {
 pub struct Scaling {
     /// Raises `Config::hash_every` to half the number of keys, and spaces the hashes in time.
     pub hash_every: bool,
-    /// Raises `Config::backlog` to half the memory of the store, as far as `Limits::log` permits.
+    /// Raises `Config::backlog` to half the memory of the store, as far as `Limits::log` permits. Entries that all peers have are
+    /// freed earlier.
     pub backlog: bool,
 }
 

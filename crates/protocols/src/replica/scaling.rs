@@ -1,15 +1,20 @@
 //! Lets the intervals of hashes and snapshots grow with the data. Both read all data, so at a fixed interval, the cost of a write would be
-//! proportional to the size of the store.
+//! proportional to the size of the store. Also shrinks the backlog while no peer needs it.
 
 use std::time::Duration;
 
-use super::node::Replica;
+use super::node::{Peer, Replica};
 use super::parts::Scaling;
 use super::role::Role;
+use super::types::Offset;
+use crate::mutant;
+use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 /// Without this pause, a busy node would hash a small store several times per second.
 const BETWEEN_HASHES: Duration = Duration::from_secs(5);
+/// Makes 16 MiB of the default backlog.
+const LEAN_DIVISOR: u64 = 8;
 
 impl Replica {
     #[doc(hidden)]
@@ -37,7 +42,30 @@ impl Replica {
     }
 
     pub(super) fn backlog(&self) -> u64 {
-        let scaled = if self.scaling.backlog { self.store().memory().min(self.limits.log) / 2 } else { 0 };
-        self.config.backlog.max(scaled)
+        self.config.backlog.max(self.scaled_backlog())
+    }
+
+    /// Returns the backlog for entries that [all peers have](Self::shared_offset).
+    pub(super) fn lean_backlog(&self) -> Option<u64> {
+        self.scaling.backlog.then(|| (self.config.backlog / LEAN_DIVISOR).max(self.scaled_backlog()))
+    }
+
+    fn scaled_backlog(&self) -> u64 {
+        if self.scaling.backlog { self.store().memory().min(self.limits.log) / 2 } else { 0 }
+    }
+
+    /// Returns the last entry that all peers are known to have, if all are alive. No peer will ask for it, and no leader can lack it, so it
+    /// is never rolled back. Being alive is not enough, because a peer's death is noticed only after many further writes.
+    pub(super) fn shared_offset(&self) -> Option<Offset> {
+        let of_peer = |id: &NodeId, peer: &Peer| match &self.role {
+            _ if mutant!("replica_frees_unshared_entries") => peer.is_alive.then_some(self.applied),
+            _ if !peer.is_alive => None,
+            Role::Leader(leader) => leader.followers.get(id).map(|progress| progress.matched),
+            // A log that goes further in the same epoch has all of this one.
+            _ if peer.last.epoch == self.log.last().epoch => Some(peer.last.offset),
+            Role::Follower(_) | Role::Candidate(_) => self.log.had(peer.last).then_some(peer.last.offset),
+        };
+        let own = (self.unnamed == 0).then_some(self.applied)?;
+        self.peers.iter().try_fold(own, |shared, (id, peer)| Some(shared.min(of_peer(id, peer)?)))
     }
 }

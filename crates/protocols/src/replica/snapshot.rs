@@ -115,12 +115,25 @@ impl Replica {
 
     /// Drops the oldest entries while the log is larger than the backlog. Keeps the entries that no snapshot covers yet. If a
     /// follower is receiving a full copy of the state, also keeps the entries that are newer than that copy.
+    ///
+    /// Entries that all peers have need no snapshot: they stay on the disk, but only a restart reads them. The snapshots therefore do not
+    /// follow the lean backlog.
     pub(super) fn trim(&mut self) {
         self.abandon_slow_copies();
-        let limit = self.needed_by_copies().map_or(self.snapshot.at, |needed| needed.min(self.snapshot.at));
-        let excess = self.log_memory().saturating_sub(self.backlog());
+        self.trim_to(self.backlog(), self.snapshot.at);
+        if let Some(lean) = self.lean_backlog().filter(|lean| self.log_memory() > *lean)
+            && self.snapshot.in_progress.is_none()
+            && let Some(shared) = self.shared_offset()
+        {
+            self.trim_to(lean, shared);
+        }
+    }
+
+    fn trim_to(&mut self, backlog: u64, limit: Offset) {
+        let limit = self.needed_by_copies().map_or(limit, |needed| needed.min(limit));
+        let excess = self.log_memory().saturating_sub(backlog);
         // Compact many entries at a time, because each compaction scans the log.
-        if excess <= self.backlog() / TRIM_SLACK_DIVISOR || self.log.base().at.offset >= limit {
+        if excess <= backlog / TRIM_SLACK_DIVISOR || self.log.base().at.offset >= limit {
             return;
         }
         let (mut through, mut freed) = (self.log.base().at.offset, 0);

@@ -47,7 +47,7 @@ use netbelt_protocols::protocol::Time;
 use netbelt_protocols::quorum::majority;
 use netbelt_protocols::replica::{
     Answer, Ask, Command, Config, Event, Offset, Position, Rejected, Replica, Replication, RequestError, RequestId,
-    RoleName, Rule, Term,
+    RoleName, Rule, Scaling, Term,
 };
 
 /// After the faults end, every node must serve a new write within this time. The value is ten times the longest election timeout.
@@ -215,7 +215,10 @@ impl Scenario for Cluster {
             } else {
                 config.peers = all.iter().copied().filter(|peer| *peer != id).collect();
             }
-            Replica::recover(config, records).expect("the configuration and its records are valid")
+            let scaling = Scaling { backlog: config.hash_every % 2 == 0, hash_every: false };
+            Replica::recover(config, records)
+                .expect("the configuration and its records are valid")
+                .with_scaling(scaling)
         })
     }
 

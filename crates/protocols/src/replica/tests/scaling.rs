@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::node::{config, leader};
+use super::node::{TestNode, at, config, entries, leader};
 use crate::memory::Limits;
-use crate::replica::{Config, Payload, Record, Scaling, Timer};
+use crate::replica::{Body, Config, Payload, Position, Record, Replication, Scaling, Timer};
 
 /// Writes 400 keys of 1,000 bytes, ten per second. Returns the number of keys at the start of each hash, and of each snapshot.
 fn starts(config: Config, scaling: Scaling, log: u64) -> [Vec<u64>; 2] {
@@ -43,6 +43,48 @@ fn scaled_hash_waits_for_half_as_many_writes_as_keys() {
     assert_eq!(hashes(50, true), [50, 100, 198, 394]);
     assert_eq!(hashes(10, true)[..2], [10, 60], "5 s apart");
     assert_eq!(hashes(0, true), [0; 0]);
+}
+
+/// Returns node `id`, whose backlog has room for about 400 entries.
+fn with_default_backlog(id: usize, is_scaled: bool) -> TestNode {
+    let config = Config { backlog: 160_000, hash_every: 0, replication: Replication::Async, ..config(id) };
+    let mut node = if id == 1 { leader(config) } else { TestNode::new(config) };
+    node.machine = node.machine.with_scaling(Scaling { backlog: is_scaled, hash_every: false });
+    node
+}
+
+#[test]
+fn leader_frees_only_the_entries_that_all_followers_have() {
+    let kept_from = |is_scaled, of_third: u64| {
+        let mut node = with_default_backlog(1, is_scaled);
+        for number in 1..=300 {
+            node.write(number, "k", "v");
+            let last = node.machine.log().last().offset.0;
+            node.appended(2, last);
+            node.appended(3, last.min(of_third));
+        }
+        assert_eq!(node.machine.snapshot_offset().0, 0, "the snapshots follow the whole backlog");
+        node.machine.log().base().at.offset.0
+    };
+    assert!((240..255).contains(&kept_from(true, u64::MAX)), "{}", kept_from(true, u64::MAX));
+    assert_eq!(kept_from(true, 100), 100);
+    assert_eq!(kept_from(false, u64::MAX), 0, "a given backlog applies exactly");
+}
+
+#[test]
+fn follower_frees_only_the_entries_that_the_other_follower_has() {
+    let kept_from = |of_third: Option<Position>| {
+        let mut node = with_default_backlog(2, true);
+        node.append(1, Position::ORIGIN, entries(1, 1..=300, "k"), 300);
+        if let Some(last) = of_third {
+            node.receive(3, last.epoch.term.0, Body::Alive { last, leader: None });
+        }
+        node.machine.log().base().at.offset.0
+    };
+    assert!((240..255).contains(&kept_from(Some(at(1, 300)))));
+    assert_eq!(kept_from(Some(at(1, 100))), 100);
+    assert_eq!(kept_from(Some(at(2, 300))), 0, "its log has diverged");
+    assert_eq!(kept_from(None), 0);
 }
 
 #[test]
