@@ -3,7 +3,8 @@
 #
 # Environment: NETBELT_BIN, the directory of the tools (default: target/release, which is built); ROUNDS (3); BENCH_PORT, the first of 500 free
 # ports; BENCH_DIR, the directory for the data (default: target). It should be on a disk, because fdatasync costs nothing in memory.
-# In etcd.sh, scale.sh, replica.sh and echo.sh, OTHER_BINS lists directories with further builds, which run as TOOL@1, TOOL@2 and so on.
+# In etcd.sh, scale.sh, replica.sh, echo.sh and the backups, OTHER_BINS lists directories with further builds, which run as TOOL@1, TOOL@2
+# and so on.
 # shellcheck shell=sh
 export build_profile=release
 # shellcheck source=scripts/lib.sh

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Compares the write rates of replica-node and Redis. Each has a leader and one follower, and the leader calls fdatasync before it
-# acknowledges (Redis: `appendfsync always`).
+# Compares the write rates and the memory of replica-node and Redis. Each has a leader and one follower, and the leader calls fdatasync
+# before it acknowledges (Redis: `appendfsync always`).
 #
 # For Redis, `async` means SET, and `semi-sync` means SET followed by WAIT 1. WAIT does not wait for the follower's disk; replica-node does.
 # Environment: see lib.sh; MODES (async semi-sync); CLIENTS (1 64); SECONDS_EACH (6, so that each run includes a hash); VALUE, in bytes (256)
@@ -38,6 +38,18 @@ start_redis() {
     [ "$mode" = async ] || protocol=redis-wait
 }
 
+# Records the node with the most of each. The load writes to 10,000 keys.
+record_costs() {
+    sleep 3
+    record "$mode: MiB of memory afterwards" "$program" "$(most_of status VmRSS 1024)"
+    record "$mode: MiB of memory at the peak" "$program" "$(most_of status VmHWM 1024)"
+    writes=$(awk -F '\t' -v seconds="${SECONDS_EACH:-6}" '{ sum += $1 * seconds } END { print sum }' "$dir/rates")
+    record "$mode: bytes written for each write" "$program" "$(most_of io write_bytes "$writes")"
+    rm "$dir/rates"
+}
+# most_of FILE FIELD DIVISOR
+most_of() { for pid in $pids; do awk -v field="$2:" -v by="$3" '$1 == field { print $2 / by }' "/proc/$pid/$1"; done | sort -g | tail -n 1; }
+
 servers=$(builds replica-node)
 if has_program redis-server && has_program redis-cli; then
     servers="$servers redis"
@@ -52,7 +64,9 @@ for round in $(seq "$rounds"); do
             for clients in ${CLIENTS:-1 64}; do
                 record_writes "$mode, clients: $clients" "$program" \
                     "$protocol" "127.0.0.1:$port" "$clients" "${SECONDS_EACH:-6}" "${VALUE:-256}"
+                cat "$dir/load" >>"$dir/rates"
             done
+            record_costs
             stop_with KILL # after SIGTERM, a leader without a follower takes 5 s to stop
             rm -rf "$dir/data"
         done

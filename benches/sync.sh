@@ -9,7 +9,8 @@
 #   many   100,000 files: time and memory, also after they were renamed and deleted (only sync-peer)
 #   once   `sync-peer once --with` and `rsync -a`, each from the command to its exit, with the login of ssh and the set-up of both sides.
 #          Its parts can be named alone: once-files (10,000 new files, then no change), once-large, once-many (peak memory)
-#   backup 100,000 files to a local directory, beside `rsync -a`: a night without a change, one with a changed file, and a restore
+#   backup 100,000 files to a local directory: the first night, one without a change, one with a changed file, and a restore. Its peers are
+#          `rsync -a`, the same with `sync -f` (rsync-sync), and restic
 #   dirs   `once --with` for 200 and 2,000 directories, flat and nested, with the portable implementation and with Linux's. The portable
 #          first run calls fsync for each entry, which flushes the disk only on Linux: BENCH_DIR=/dev/shm leaves that out
 #
@@ -17,7 +18,8 @@
 # logged in. sync-peer and syncthing call fsync. rsync and unison do not; add rsync-fsync or rsync-local-sync to PROGRAMS to see its cost.
 # sshd needs root.
 # Environment: see lib.sh; ROWS (all); PROGRAMS (sync-peer rsync rsync-local unison syncthing); DIRS, of 100 small files each (100);
-# MIB, the large file (1024); FILES, for `many`, `once-many` and `backup` (100000); FEW_DIRS, for `dirs` (200)
+# MIB, the large file (1024); FILES, for `many`, `once-many` and `backup` (100000); FEW_DIRS, for `dirs` (200);
+# BACKUPS, the programs of `backup` (all)
 set -eu
 
 name=sync.sh
@@ -334,21 +336,26 @@ cost() {
 }
 back_up() {
     case $program in
-    rsync) cost rsync -a --exclude /.sync data/ run/rsync/ ;;
-    *) cost sync-peer once data --with run/sync-peer --send-only ;;
+    rsync) cost rsync -a data/ run/rsync/ ;;
+    rsync-sync) cost sh -c 'rsync -a data/ run/rsync-sync/ && sync -f run' ;;
+    restic) cost restic backup data ;;
+    *) cost "$(executable "$program")" once data --with "run/$program" --send-only ;;
     esac
 }
 restore() {
     case $program in
     rsync) cost rsync -a run/rsync/ run/restored/ ;;
-    *) cost sync-peer restore run/restored . --with run/sync-peer ;;
+    rsync-sync) cost sh -c 'rsync -a run/rsync-sync/ run/restored/ && sync -f run' ;;
+    restic) cost restic restore latest:data --target run/restored ;;
+    *) cost "$(executable "$program")" restore run/restored . --with "run/$program" ;;
     esac
     [ -z "$(rsync -ainOc --delete --exclude /.sync data/ run/restored/)" ] || fail "$program made a wrong copy"
     rm -r run/restored
 }
 # night ROW [FUNCTION]
 night() {
-    for program in $(in_order "$round" sync-peer rsync); do
+    # shellcheck disable=SC2086  # one word for each program
+    for program in $(in_order "$round" $of_backups); do
         "${2:-back_up}"
         record "backup of $files files, $1: seconds" "$program" "$wall"
         record "backup of $files files, $1: processor seconds" "$program" "$cpu"
@@ -358,9 +365,14 @@ night() {
 backups() {
     has_program rsync || return 0
     mkdir run
-    export XDG_STATE_HOME="$dir/run/state"
+    export XDG_STATE_HOME="$dir/run/state" XDG_CACHE_HOME="$dir/run/cache" RESTIC_REPOSITORY="$dir/run/restic" RESTIC_PASSWORD=bench
+    of_backups=${BACKUPS:-$(builds sync-peer) rsync rsync-sync $(! has_program restic >&2 || echo restic)}
+    case $of_backups in *restic*) restic version && restic init >>log ;; esac
     python3 "$helper" make data "$files"
-    for program in rsync sync-peer rsync sync-peer; do back_up; done
+    sleep 2 # sync-peer reads a new file twice
+    round=1
+    night 'the first night'
+    for program in $of_backups; do back_up; done
     for round in $(seq "$rounds"); do
         night 'nothing changed'
         now_ms >>data/many/0
