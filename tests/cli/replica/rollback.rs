@@ -80,6 +80,31 @@ fn rolled_back_writes_are_saved_to_file() {
     assert!(table.lines().count() == 21 && table.contains("lost0") && table.contains("yes"), "{table}");
 }
 
+/// The backlog is 16 MiB here, and 2 MiB for entries that all nodes have.
+#[test]
+fn lean_backlog_costs_no_rolled_back_write_and_no_resync() {
+    let mut replicas = Replicas::of_three(&["--cut", "--max-data", "32MiB"]);
+    let value = format!("\"{}\"", "v".repeat(50_000));
+    let write = |replicas: &Replicas, number| (0..60).for_each(|_| drop(replicas.put(number, "key", &value)));
+    write(&replicas, 0);
+    replicas.wait_same();
+    replicas.partition(&[&[1, 2], &[0], &[0]]);
+    write(&replicas, 0);
+    let second = replicas.leader_among(&[1, 2]);
+    replicas.put(second, "key", "1");
+    replicas.partition(&[&[], &[], &[]]);
+    replicas.wait_for(0, "key", Some("1"));
+    assert_eq!(replicas.node(0).process.out.event("rejected")["writes"], 60);
+
+    let absent = 3 - second;
+    replicas.kill(absent);
+    write(&replicas, second);
+    replicas.start(absent);
+    replicas.wait_same();
+    let metrics = replicas.get(absent, "/metrics").expect(200).text();
+    assert!(metrics.contains("netbelt_replica_whole_resyncs_total 0"), "{metrics}");
+}
+
 /// A node must save writes to a file before it rolls them back. If saving fails, the node keeps the writes, reports the error and retries.
 #[test]
 fn rollback_waits_until_writes_are_saved_to_file() {
