@@ -346,7 +346,7 @@ restore() {
     case $program in
     rsync) cost rsync -a run/rsync/ run/restored/ ;;
     rsync-sync) cost sh -c 'rsync -a run/rsync-sync/ run/restored/ && sync -f run' ;;
-    restic) cost restic restore latest:data --target run/restored ;;
+    restic) mkdir run/restored && cost restic restore latest:data --target run/restored ;;
     *) cost "$(executable "$program")" restore run/restored . --with "run/$program" ;;
     esac
     [ -z "$(rsync -ainOc --delete --exclude /.sync data/ run/restored/)" ] || fail "$program made a wrong copy"

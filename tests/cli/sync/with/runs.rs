@@ -59,6 +59,22 @@ fn verify_finds_damaged_and_missing_old_versions() {
     }
 }
 
+/// A second thread writes such files.
+#[test]
+fn restore_of_many_small_files_reports_each_in_order() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/a docs/tight docs/z; for d in a tight z; do for n in $(seq 10 59); do echo $d$n >docs/$d/$n; done; done");
+    site.shell(": >docs/a/11; seq 30000 >docs/z/40; chmod 555 docs/tight");
+    site.back_up("");
+    site.shell("mkdir -p out/z; : >out/z/.sync-peer-restore.2.tmp~; echo other >out/z/58; printf x 1<>b/a/30");
+    let restored = site.run("restore out . --with b").expect(1).expect_stderr(&["a/30", "damaged"]);
+    let paths = Vec::from_iter(restored.stdout.lines().filter(|line| line.contains('/')));
+    assert!(paths.len() >= 149 && paths.is_sorted(), "{paths:?}");
+    assert_eq!(site.path("out/tight").metadata().unwrap().mode() & 0o777, 0o555);
+    let differences = site.shell("diff -r docs out || true; chmod 755 docs/tight b/tight out/tight");
+    assert_eq!(differences, "Only in docs/a: 30 Only in out/z: 58.orig");
+}
+
 #[test]
 fn restored_directories_get_their_modes() {
     let site = Site::new();

@@ -6,7 +6,8 @@
 //! - `side` decides whether two directories belong together before either is changed, and sets them up.
 //! - `judgement` decides whether a directory may be the source of a backup, from the `coverage` of its files.
 //! - `meeting` compares their files before the first synchronisation, and `retrieve` copies old versions out of the other directory. Both
-//!   send `queries`, which the agent answers without an engine. `selection` finds the versions for a restore.
+//!   send `queries`, which the agent answers without an engine. `selection` finds the versions for a restore, and
+//!   `second_writer` speeds it up.
 //!
 //! The agent logs to stderr. At the end of its input, it closes its engine, and its exit code is the result.
 
@@ -19,6 +20,7 @@ mod messages;
 mod partner;
 mod queries;
 mod retrieve;
+mod second_writer;
 mod selection;
 mod side;
 mod target;

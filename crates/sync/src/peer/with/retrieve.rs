@@ -1,7 +1,7 @@
 //! `restore --with`: copies versions out of the other directory. No engine runs, so that directory learns nothing of the damage here, and
 //! this one need not be prepared.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -10,6 +10,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
 
 use super::messages::{LONG_TIMEOUT, Query, QueryError, in_thread, receive_list, receive_within, send, send_list};
+use super::second_writer::{self, Batch, MAX_FILE_BYTES, MIN_FILES, NewFile, Writing};
 use super::side;
 use crate::folder::{Disk, FileSystem, Hasher, IgnoreRules, Kind, MAX_CHUNK, Stat, is_absent};
 use crate::merge::{ContentId, Entry, MAX_NAME, RelPath, WallTime};
@@ -54,6 +55,10 @@ struct Job {
 impl Job {
     fn needs_content(&self) -> bool {
         self.entry.content().is_some_and(|content| self.found.is_none_or(|(_, found)| found != Some(content)))
+    }
+
+    const fn is_small_and_new(&self) -> bool {
+        self.found.is_none() && matches!(self.entry, Entry::File { size: ..=MAX_FILE_BYTES, .. })
     }
 
     fn replaced(&self) -> Option<(ContentId, u64)> {
@@ -102,25 +107,118 @@ pub(super) async fn retrieve(
     let needed = jobs.iter().filter(|job| job.needs_content());
     send_list(to, needed.map(|job| (job.entry.content(), size_of(&job.entry)))).await?;
 
-    let mut restored = Vec::new();
-    for jobs in jobs.chunk_by(|a, b| b.path.is_in(&a.path.parent().unwrap_or_default())) {
-        let directory = Directory::around(&disk, &jobs[0].path);
-        for job in jobs {
-            let directory = directory.as_ref().map_err(|error| io::Error::other(error.to_string()));
-            let temp = directory.map(|directory| Temporary { directory, exists: false });
-            let temp = if job.needs_content() { download(from, temp, job).await? } else { temp };
-            let is_dispensable = job.replaced().is_some_and(|replaced| kept.contains(&replaced));
-            match temp.and_then(|mut temp| Ok((temp.place(job, is_dispensable)?, temp.directory.device))) {
-                Ok((kept, device)) => {
-                    restored.push((&job.path, device));
-                    report(&job.path, Outcome::Restored { kept });
+    let mut restore =
+        Restore { disk: &disk, jobs: &jobs, kept, results: BTreeMap::new(), restored: Vec::new(), reported: 0 };
+    let ended = restore.run(from, &mut report).await;
+    // After a lost connection, the user must still learn of each version that was moved away.
+    while let Some(number) = restore.results.keys().next() {
+        restore.reported = *number;
+        restore.report(&mut report);
+    }
+    ended?;
+    outdated.iter().for_each(|path| report(&path.0, Outcome::Failed(OUTDATED.to_owned())));
+    Ok(flush(&disk, &restore.restored).map_err(cannot("flush", root))?)
+}
+
+/// The new name of a replaced version, and the device of its directory.
+type Placed = io::Result<(Option<RelPath>, u64)>;
+
+struct Restore<'a> {
+    disk: &'a Disk,
+    jobs: &'a [Job],
+    /// The local contents that the other directory has.
+    kept: BTreeSet<(ContentId, u64)>,
+    /// By the number of the job. They are reported in that order, although two threads write.
+    results: BTreeMap<usize, Placed>,
+    reported: usize,
+    restored: Vec<(&'a RelPath, u64)>,
+}
+
+impl Restore<'_> {
+    async fn run(
+        &mut self,
+        from: &mut (impl AsyncRead + Unpin),
+        report: &mut impl FnMut(&RelPath, Outcome),
+    ) -> io::Result<()> {
+        let (mut writing, mut number) = (None, 0);
+        for jobs in self.jobs.chunk_by(|a, b| b.path.is_in(&a.path.parent().unwrap_or_default())) {
+            let directory = Directory::around(self.disk, &jobs[0].path);
+            let (device, end) = (directory.as_ref().map(|directory| directory.device).ok(), number + jobs.len());
+            while number < end {
+                if let Some(finished) = writing.take_if(|(writing, _)| Writing::is_finished(writing)) {
+                    self.collect(finished).await?;
                 }
-                Err(error) => report(&job.path, Outcome::Failed(error.to_string())),
+                self.report(report);
+                let small = self.jobs[number..end].iter().take_while(|job| job.is_small_and_new());
+                if let Some(device) = device.filter(|_| writing.is_none())
+                    && small.take(MIN_FILES).count() == MIN_FILES
+                {
+                    let (mut batch, parent) = (Batch::default(), jobs[0].path.parent().unwrap_or_default());
+                    while let Some(job) =
+                        self.jobs[number..end].first().filter(|job| job.is_small_and_new() && !batch.is_full())
+                    {
+                        let (name, entry) = (name(job.path.name())?, job.entry.clone());
+                        let bytes = receive(from, size_of(&entry).unwrap_or(0)).await?;
+                        batch.push(NewFile { number, name, entry, bytes });
+                        number += 1;
+                    }
+                    writing = Some((Writing::start(self.disk.open_below(&parent), batch), device));
+                } else {
+                    self.place(from, &directory, number).await?;
+                    number += 1;
+                }
             }
         }
+        if let Some(last) = writing {
+            self.collect(last).await?;
+        }
+        Ok(())
     }
-    outdated.iter().for_each(|path| report(&path.0, Outcome::Failed(OUTDATED.to_owned())));
-    Ok(flush(&disk, &restored).map_err(cannot("flush", root))?)
+
+    async fn place(
+        &mut self,
+        from: &mut (impl AsyncRead + Unpin),
+        directory: &io::Result<Directory<'_>>,
+        number: usize,
+    ) -> io::Result<()> {
+        let job = &self.jobs[number];
+        let directory = directory.as_ref().map_err(|error| io::Error::other(error.to_string()));
+        let temp = directory.map(|directory| Temporary { directory, exists: false });
+        let temp = if job.needs_content() { download(from, temp, job).await? } else { temp };
+        let is_dispensable = job.replaced().is_some_and(|replaced| self.kept.contains(&replaced));
+        let placed = temp.and_then(|mut temp| Ok((temp.place(job, is_dispensable)?, temp.directory.device)));
+        self.results.insert(number, placed);
+        Ok(())
+    }
+
+    /// Waits for the second writer, and places the files that it has left.
+    async fn collect(&mut self, (mut writing, device): (Writing, u64)) -> io::Result<()> {
+        let mut directory = None;
+        for (NewFile { number, bytes, .. }, is_written) in writing.finish() {
+            if is_written {
+                self.results.insert(*number, Ok((None, device)));
+            } else {
+                let directory = directory.get_or_insert_with(|| Directory::around(self.disk, &self.jobs[*number].path));
+                let pieces = [&(bytes.len() as u32).to_be_bytes()[..], bytes, &[0; 4]].concat();
+                self.place(&mut &pieces[..], directory, *number).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn report(&mut self, report: &mut impl FnMut(&RelPath, Outcome)) {
+        while let Some(placed) = self.results.remove(&self.reported) {
+            let path = &self.jobs[self.reported].path;
+            match placed {
+                Ok((kept, device)) => {
+                    self.restored.push((path, device));
+                    report(path, Outcome::Restored { kept });
+                }
+                Err(error) => report(path, Outcome::Failed(error.to_string())),
+            }
+            self.reported += 1;
+        }
+    }
 }
 
 /// Makes the paths durable. Each comes with the device of its directory.
@@ -160,6 +258,24 @@ fn plan(disk: &Disk, named: &RelPath, versions: Vec<(Name, Version)>, uses_git: 
     versions.into_iter().filter_map(job).collect()
 }
 
+/// Reads the next piece of a content of which `left` bytes remain. Returns false at its end.
+async fn read_piece(from: &mut (impl AsyncRead + Unpin), left: u64, piece: &mut Vec<u8>) -> io::Result<bool> {
+    let length @ 1.. = timeout(LONG_TIMEOUT, from.read_u32()).await?? else { return Ok(false) };
+    if length > MAX_CHUNK || u64::from(length) > left {
+        return Err(io::ErrorKind::InvalidData.into());
+    }
+    piece.resize(length as usize, 0);
+    timeout(LONG_TIMEOUT, from.read_exact(piece)).await?.map(|_| true)
+}
+
+async fn receive(from: &mut (impl AsyncRead + Unpin), size: u64) -> io::Result<Vec<u8>> {
+    let (mut bytes, mut piece) = (Vec::new(), Vec::new());
+    while read_piece(from, size - bytes.len() as u64, &mut piece).await? {
+        bytes.append(&mut piece);
+    }
+    Ok(bytes)
+}
+
 /// Reads one content to its end, even if it cannot be written. The outer error is that of the connection.
 async fn download<'a>(
     from: &mut (impl AsyncRead + Unpin),
@@ -169,18 +285,13 @@ async fn download<'a>(
     let Entry::File { content, size, mode, mtime } = job.entry else { return Ok(temp) };
     let mut open = temp.and_then(|mut temp| Ok((temp.create()?, temp)));
     let (mut hasher, mut piece, mut offset) = (Hasher::new(size), Vec::new(), 0);
-    while let length @ 1.. = timeout(LONG_TIMEOUT, from.read_u32()).await?? {
-        if length > MAX_CHUNK || u64::from(length) > size - offset {
-            return Err(io::ErrorKind::InvalidData.into());
-        }
-        piece.resize(length as usize, 0);
-        timeout(LONG_TIMEOUT, from.read_exact(&mut piece)).await??;
+    while read_piece(from, size - offset, &mut piece).await? {
         hasher.update(&piece);
         if piece.iter().any(|byte| *byte != 0) {
             open = open
                 .and_then(|(file, temp)| temp.directory.disk.write_at(&file, &piece, offset).map(|()| (file, temp)));
         }
-        offset += u64::from(length);
+        offset += piece.len() as u64;
     }
     Ok(open.and_then(|(file, temp)| {
         hasher.finish().filter(|manifest| manifest.content() == content).ok_or_else(|| io::Error::other(LACKING))?;
@@ -214,7 +325,9 @@ impl<'a> Directory<'a> {
         let path = entry.parent().unwrap_or_default();
         let directory =
             Self { top, disk: top.open_below(&path)?, device: top.stat(&path)?.device, temp: name(TEMPORARY)?, path };
-        directory.remove_temp(); // a killed restore may have left it
+        // A killed restore may have left them. If the second writer loses its file, this thread writes it again.
+        directory.remove(&directory.temp);
+        directory.remove(&name(second_writer::TEMPORARY)?);
         Ok(directory)
     }
 
@@ -222,8 +335,8 @@ impl<'a> Directory<'a> {
         self.top.write_into(&self.path, || act(&self.disk))
     }
 
-    fn remove_temp(&self) {
-        let _ = self.change(|disk| disk.remove_file(&self.temp)); // it is usually missing
+    fn remove(&self, temp: &RelPath) {
+        let _ = self.change(|disk| disk.remove_file(temp)); // it is usually missing
     }
 
     /// Returns the new path. The rules for a file also cover `NAME.orig`, and the default rules cover the numbered names.
@@ -294,7 +407,7 @@ impl Temporary<'_> {
 impl Drop for Temporary<'_> {
     fn drop(&mut self) {
         if self.exists {
-            self.directory.remove_temp();
+            self.directory.remove(&self.directory.temp);
         }
     }
 }
