@@ -80,7 +80,7 @@ fn rolled_back_writes_are_saved_to_file() {
     assert!(table.lines().count() == 21 && table.contains("lost0") && table.contains("yes"), "{table}");
 }
 
-/// The backlog is 16 MiB here, and 2 MiB for entries that all nodes have.
+/// The backlog is 16 MiB here, and 1 MiB for entries that all nodes have.
 #[test]
 fn lean_backlog_costs_no_rolled_back_write_and_no_resync() {
     let mut replicas = Replicas::of_three(&["--cut", "--max-data", "32MiB"]);

@@ -26,7 +26,7 @@ impl Replica {
             return self.send_histories(from, epoch, out);
         }
         let known = entries.iter().take_while(|entry| self.log.had(entry.position)).count();
-        let new = &entries[known..];
+        let (new, before) = (&entries[known..], self.total_memory());
         let matched = entries.last().map_or(prev, |entry| entry.position);
         if let Some(first) = new.first() {
             let fork = first.position.offset.prev();
@@ -55,6 +55,7 @@ impl Replica {
             follower.incoming.take_if(|incoming| incoming.base.at.offset <= self.applied);
         }
         self.send_appended(from, epoch, matched.offset, out);
+        self.report_progress(now, from, before, out);
     }
 
     /// Returns the send time of the newest message from the leader. Each response echoes this time, so that the leader can detect stale

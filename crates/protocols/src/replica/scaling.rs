@@ -13,8 +13,8 @@ use crate::protocol::{Effects, Time};
 
 /// Without this pause, a busy node would hash a small store several times per second.
 const BETWEEN_HASHES: Duration = Duration::from_secs(5);
-/// Makes 16 MiB of the default backlog.
-const LEAN_DIVISOR: u64 = 8;
+/// Makes 8 MiB of the default backlog.
+const LEAN_DIVISOR: u64 = 16;
 
 impl Replica {
     #[doc(hidden)]
@@ -48,6 +48,15 @@ impl Replica {
     /// Returns the backlog for entries that [all peers have](Self::shared_offset).
     pub(super) fn lean_backlog(&self) -> Option<u64> {
         self.scaling.backlog.then(|| (self.config.backlog / LEAN_DIVISOR).max(self.scaled_backlog()))
+    }
+
+    /// Sends the other followers a heartbeat for each quarter of the lean backlog that this follower has appended. `before` is the earlier
+    /// [`Self::total_memory`]. In a busy cluster, the regular heartbeats are so far apart that the followers could free nothing.
+    pub(super) fn report_progress(&self, now: Time, leader: NodeId, before: u64, out: &mut Effects<Self>) {
+        let step = self.lean_backlog().map_or(u64::MAX, |lean| (lean / 4).max(1));
+        if self.total_memory() / step > before / step {
+            self.peers.keys().filter(|peer| **peer != leader).for_each(|peer| self.send_heartbeat(now, *peer, out));
+        }
     }
 
     fn scaled_backlog(&self) -> u64 {

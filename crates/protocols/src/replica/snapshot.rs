@@ -152,6 +152,11 @@ impl Replica {
         self.log.compact(through);
     }
 
+    /// Returns the memory of all entries, including the compacted ones.
+    pub(super) fn total_memory(&self) -> u64 {
+        self.log.bytes().saturating_add(self.log.last().offset.0.saturating_mul(ENTRY_MEMORY))
+    }
+
     pub(super) fn memory_after(&self, offset: Offset) -> u64 {
         self.log.bytes_after(offset) + self.log.last().offset.since(offset) * ENTRY_MEMORY
     }

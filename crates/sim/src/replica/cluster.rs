@@ -215,7 +215,7 @@ impl Scenario for Cluster {
             } else {
                 config.peers = all.iter().copied().filter(|peer| *peer != id).collect();
             }
-            let scaling = Scaling { backlog: config.hash_every % 2 == 0, hash_every: false };
+            let scaling = Scaling { backlog: config.hash_every.is_multiple_of(2), hash_every: false };
             Replica::recover(config, records)
                 .expect("the configuration and its records are valid")
                 .with_scaling(scaling)

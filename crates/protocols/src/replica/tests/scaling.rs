@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::node::{TestNode, at, config, entries, leader};
+use super::node::{TestNode, at, config, entries, leader, sent_to};
 use crate::memory::Limits;
 use crate::replica::{Body, Config, Payload, Position, Record, Replication, Scaling, Timer};
 
@@ -66,7 +66,7 @@ fn leader_frees_only_the_entries_that_all_followers_have() {
         assert_eq!(node.machine.snapshot_offset().0, 0, "the snapshots follow the whole backlog");
         node.machine.log().base().at.offset.0
     };
-    assert!((240..255).contains(&kept_from(true, u64::MAX)), "{}", kept_from(true, u64::MAX));
+    assert!((268..280).contains(&kept_from(true, u64::MAX)), "{}", kept_from(true, u64::MAX));
     assert_eq!(kept_from(true, 100), 100);
     assert_eq!(kept_from(false, u64::MAX), 0, "a given backlog applies exactly");
 }
@@ -75,13 +75,14 @@ fn leader_frees_only_the_entries_that_all_followers_have() {
 fn follower_frees_only_the_entries_that_the_other_follower_has() {
     let kept_from = |of_third: Option<Position>| {
         let mut node = with_default_backlog(2, true);
-        node.append(1, Position::ORIGIN, entries(1, 1..=300, "k"), 300);
+        let effects = node.append(1, Position::ORIGIN, entries(1, 1..=300, "k"), 300);
+        assert!(matches!(sent_to(&effects, 3)[..], [Body::Alive { last, .. }] if last == at(1, 300)), "{effects:?}");
         if let Some(last) = of_third {
             node.receive(3, last.epoch.term.0, Body::Alive { last, leader: None });
         }
         node.machine.log().base().at.offset.0
     };
-    assert!((240..255).contains(&kept_from(Some(at(1, 300)))));
+    assert!((268..280).contains(&kept_from(Some(at(1, 300)))));
     assert_eq!(kept_from(Some(at(1, 100))), 100);
     assert_eq!(kept_from(Some(at(2, 300))), 0, "its log has diverged");
     assert_eq!(kept_from(None), 0);
