@@ -14,6 +14,10 @@ use netbelt_protocols::mutant;
 const LIFETIME: Duration = Duration::from_secs(60);
 /// The two clocks are not read at once. With the margin of a timestamp, a smaller step is harmless.
 const MAX_STEP: Duration = Duration::from_millis(500);
+/// In bytes per second, for a program that the kernel throttles.
+const SLOWEST_WRITE: u64 = 50_000;
+/// Linux ends a call after this many bytes.
+const MAX_WRITE_BYTES: u64 = 2 << 30;
 
 /// The time before the latest flush of each device whose ctimes come from this machine's clock.
 #[derive(Debug, Default)]
@@ -33,12 +37,32 @@ impl Coverage {
         });
     }
 
-    pub(super) fn covers(&self, device: u64, ctime: WallTime) -> bool {
-        let margin = TIMESTAMP_GRANULARITY.as_nanos() as i64;
+    /// A `write` sets the ctime at its start, and can outlast a flush. The margin therefore grows with the `size` of the file.
+    pub(super) fn covers(&self, device: u64, ctime: WallTime, size: u64) -> bool {
+        let writing = Duration::from_millis(size.min(MAX_WRITE_BYTES) * 1000 / SLOWEST_WRITE);
+        let margin = (TIMESTAMP_GRANULARITY + writing).as_nanos() as i64;
         self.flushes().get(&device).is_some_and(|began| ctime.0 < began.wall.0.saturating_sub(margin))
     }
 
     fn flushes(&self) -> MutexGuard<'_, BTreeMap<u64, Clock>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_file_is_covered_only_if_its_last_write_must_have_ended() {
+        let (coverage, second) = (Coverage::default(), 1_000_000_000);
+        coverage.on_flushed(1, Clock { wall: WallTime(100_000 * second), ..Clock::default() });
+        let covers = |age: i64, size| coverage.covers(1, WallTime((100_000 - age) * second), size);
+        assert_eq!(
+            [covers(1, 0), covers(3, 4096), covers(3, 4 << 20), covers(90, 4 << 20)],
+            [false, true, false, true]
+        );
+        assert_eq!([covers(3600, u64::MAX), covers(50_000, u64::MAX)], [false, true]);
+        assert!(!coverage.covers(2, WallTime(0), 0), "another device");
     }
 }

@@ -44,7 +44,7 @@ impl<'a, F: FileSystem> Flush<'a, F> {
     ///
     /// A moved directory brings old files, so the directories must be as old. The root is left out, because `.sync` has just changed it.
     pub(in crate::sync) fn is_covered(&mut self, path: &RelPath, stamp: Stamp) -> bool {
-        self.coverage.is_some_and(|(coverage, _)| coverage.covers(stamp.device, stamp.ctime))
+        self.coverage.is_some_and(|(coverage, _)| coverage.covers(stamp.device, stamp.ctime, stamp.size))
             && (self.is_settled(path.parent().unwrap_or_default()) || mutant!("sync_flush_covers_a_moved_directory"))
     }
 
@@ -52,7 +52,7 @@ impl<'a, F: FileSystem> Flush<'a, F> {
         if self.settled.as_ref().is_none_or(|(latest, _)| *latest != directory) {
             let is_old = |at: RelPath| {
                 let stat = self.disk.stat(&at).ok().zip(self.coverage);
-                stat.is_some_and(|(stat, (coverage, _))| coverage.covers(stat.device, stat.ctime))
+                stat.is_some_and(|(stat, (coverage, _))| coverage.covers(stat.device, stat.ctime, 0))
             };
             let is_settled = directory.ancestors().chain([directory.clone()]).filter(|at| !at.is_root()).all(is_old);
             self.settled = Some((directory, is_settled));
