@@ -107,10 +107,18 @@ pub(super) async fn retrieve(
     let needed = jobs.iter().filter(|job| job.needs_content());
     send_list(to, needed.map(|job| (job.entry.content(), size_of(&job.entry)))).await?;
 
-    let mut restore =
-        Restore { disk: &disk, jobs: &jobs, kept, results: BTreeMap::new(), restored: Vec::new(), reported: 0 };
+    let mut restore = Restore {
+        disk: &disk,
+        jobs: &jobs,
+        kept,
+        writing: None,
+        results: BTreeMap::new(),
+        restored: Vec::new(),
+        reported: 0,
+    };
     let ended = restore.run(from, &mut report).await;
-    // After a lost connection, the user must still learn of each version that was moved away.
+    // After a lost connection, the user must still learn of each file that was written.
+    restore.collect().await?;
     while let Some(number) = restore.results.keys().next() {
         restore.reported = *number;
         restore.report(&mut report);
@@ -128,6 +136,8 @@ struct Restore<'a> {
     jobs: &'a [Job],
     /// The local contents that the other directory has.
     kept: BTreeSet<(ContentId, u64)>,
+    /// The batch of the second writer, with its directory and that directory's device.
+    writing: Option<(Writing, RelPath, u64)>,
     /// By the number of the job. They are reported in that order, although two threads write.
     results: BTreeMap<usize, Placed>,
     reported: usize,
@@ -140,17 +150,22 @@ impl Restore<'_> {
         from: &mut (impl AsyncRead + Unpin),
         report: &mut impl FnMut(&RelPath, Outcome),
     ) -> io::Result<()> {
-        let (mut writing, mut number) = (None, 0);
+        let mut number = 0;
         for jobs in self.jobs.chunk_by(|a, b| b.path.is_in(&a.path.parent().unwrap_or_default())) {
             let directory = Directory::around(self.disk, &jobs[0].path);
+            if let Ok(directory) = &directory
+                && self.writing.as_ref().is_none_or(|(_, busy, _)| *busy != directory.path)
+            {
+                directory.remove(&name(second_writer::TEMPORARY)?); // a killed restore may have left it
+            }
             let (device, end) = (directory.as_ref().map(|directory| directory.device).ok(), number + jobs.len());
             while number < end {
-                if let Some(finished) = writing.take_if(|(writing, _)| Writing::is_finished(writing)) {
-                    self.collect(finished).await?;
+                if self.writing.as_ref().is_some_and(|(writing, ..)| writing.is_finished()) {
+                    self.collect().await?;
                 }
                 self.report(report);
                 let small = self.jobs[number..end].iter().take_while(|job| job.is_small_and_new());
-                if let Some(device) = device.filter(|_| writing.is_none())
+                if let Some(device) = device.filter(|_| self.writing.is_none())
                     && small.take(MIN_FILES).count() == MIN_FILES
                 {
                     let (mut batch, parent) = (Batch::default(), jobs[0].path.parent().unwrap_or_default());
@@ -162,15 +177,12 @@ impl Restore<'_> {
                         batch.push(NewFile { number, name, entry, bytes });
                         number += 1;
                     }
-                    writing = Some((Writing::start(self.disk.open_below(&parent), batch), device));
+                    self.writing = Some((Writing::start(self.disk.open_below(&parent), batch), parent, device));
                 } else {
                     self.place(from, &directory, number).await?;
                     number += 1;
                 }
             }
-        }
-        if let Some(last) = writing {
-            self.collect(last).await?;
         }
         Ok(())
     }
@@ -192,7 +204,8 @@ impl Restore<'_> {
     }
 
     /// Waits for the second writer, and places the files that it has left.
-    async fn collect(&mut self, (mut writing, device): (Writing, u64)) -> io::Result<()> {
+    async fn collect(&mut self) -> io::Result<()> {
+        let Some((mut writing, _, device)) = self.writing.take() else { return Ok(()) };
         let mut directory = None;
         for (NewFile { number, bytes, .. }, is_written) in writing.finish() {
             if is_written {
@@ -325,9 +338,7 @@ impl<'a> Directory<'a> {
         let path = entry.parent().unwrap_or_default();
         let directory =
             Self { top, disk: top.open_below(&path)?, device: top.stat(&path)?.device, temp: name(TEMPORARY)?, path };
-        // A killed restore may have left them. If the second writer loses its file, this thread writes it again.
-        directory.remove(&directory.temp);
-        directory.remove(&name(second_writer::TEMPORARY)?);
+        directory.remove(&directory.temp); // a killed restore may have left it
         Ok(directory)
     }
 
