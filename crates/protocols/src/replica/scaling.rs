@@ -63,8 +63,8 @@ impl Replica {
         if self.scaling.backlog { self.store().memory().min(self.limits.log) / 2 } else { 0 }
     }
 
-    /// Returns the last entry that all peers are known to have, if all are alive. No peer will ask for it, and no leader can lack it, so it
-    /// is never rolled back. Being alive is not enough, because a peer's death is noticed only after many further writes.
+    /// Returns the last entry that all peers are known to have, if all are alive. Unless a peer loses its disk, it is neither asked for nor
+    /// rolled back. Being alive is not enough, because a peer's death is noticed only after many further writes.
     pub(super) fn shared_offset(&self) -> Option<Offset> {
         let of_peer = |id: &NodeId, peer: &Peer| match &self.role {
             _ if mutant!("replica_frees_unshared_entries") => peer.is_alive.then_some(self.applied),
