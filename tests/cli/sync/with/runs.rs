@@ -76,6 +76,22 @@ fn restore_of_many_small_files_reports_each_in_order() {
 }
 
 #[test]
+fn interrupted_restore_reports_each_written_file() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/a docs/z; for n in $(seq 10 59); do echo $n >docs/a/$n; done");
+    site.shell("head -c 1000000 /dev/urandom >docs/z/video");
+    site.run("once docs --with host:b --send-only").expect(0);
+    site.set_ssh(&format!("({SSH}) | {{ dd bs=1 count=50000 2>/dev/null; cat >/dev/null; }}"));
+    let mut restore = Process::start(site.command(&["restore", "out", ".", "--with", "host:b"]));
+    site.wait_for("out/a/59");
+    site.wait_for("out/z/.sync-peer-restore.tmp~");
+    restore.signal("TERM");
+    assert!(!restore.wait_for_exit().success());
+    assert_eq!(restore.out.text().lines().filter(|line| line.contains("a/")).count(), 50);
+    assert_eq!(site.shell("ls -A out/z"), "");
+}
+
+#[test]
 fn restored_directories_get_their_modes() {
     let site = Site::new();
     site.shell("mkdir -p docs/d/e; echo 1 >docs/d/e/a; chmod 775 docs/d; chmod 750 docs/d/e");

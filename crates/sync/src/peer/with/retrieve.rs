@@ -73,7 +73,7 @@ pub(super) async fn retrieve(
     (root, mode): (&Path, Option<u32>),
     Selection { path, at, reverted }: Selection,
     with_run: bool,
-    mut report: impl FnMut(&RelPath, Outcome),
+    report: impl FnMut(&RelPath, Outcome),
 ) -> Result<(), QueryError> {
     let (to, from) = (&mut ssh.input, &mut ssh.output.0);
     let has_moment = at.is_some();
@@ -115,23 +115,17 @@ pub(super) async fn retrieve(
         results: BTreeMap::new(),
         restored: Vec::new(),
         reported: 0,
+        output: report,
     };
-    let ended = restore.run(from, &mut report).await;
-    // After a lost connection, the user must still learn of each file that was written.
-    restore.collect().await?;
-    while let Some(number) = restore.results.keys().next() {
-        restore.reported = *number;
-        restore.report(&mut report);
-    }
-    ended?;
-    outdated.iter().for_each(|path| report(&path.0, Outcome::Failed(OUTDATED.to_owned())));
+    restore.run(from).await?;
+    outdated.iter().for_each(|path| (restore.output)(&path.0, Outcome::Failed(OUTDATED.to_owned())));
     Ok(flush(&disk, &restore.restored).map_err(cannot("flush", root))?)
 }
 
 /// The new name of a replaced version, and the device of its directory.
 type Placed = io::Result<(Option<RelPath>, u64)>;
 
-struct Restore<'a> {
+struct Restore<'a, O: FnMut(&RelPath, Outcome)> {
     disk: &'a Disk,
     jobs: &'a [Job],
     /// The local contents that the other directory has.
@@ -142,14 +136,11 @@ struct Restore<'a> {
     results: BTreeMap<usize, Placed>,
     reported: usize,
     restored: Vec<(&'a RelPath, u64)>,
+    output: O,
 }
 
-impl Restore<'_> {
-    async fn run(
-        &mut self,
-        from: &mut (impl AsyncRead + Unpin),
-        report: &mut impl FnMut(&RelPath, Outcome),
-    ) -> io::Result<()> {
+impl<O: FnMut(&RelPath, Outcome)> Restore<'_, O> {
+    async fn run(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<()> {
         let mut number = 0;
         for jobs in self.jobs.chunk_by(|a, b| b.path.is_in(&a.path.parent().unwrap_or_default())) {
             let directory = Directory::around(self.disk, &jobs[0].path);
@@ -163,7 +154,7 @@ impl Restore<'_> {
                 if self.writing.as_ref().is_some_and(|(writing, ..)| writing.is_finished()) {
                     self.collect().await?;
                 }
-                self.report(report);
+                self.report();
                 let small = self.jobs[number..end].iter().take_while(|job| job.is_small_and_new());
                 if let Some(device) = device.filter(|_| self.writing.is_none())
                     && small.take(MIN_FILES).count() == MIN_FILES
@@ -184,6 +175,8 @@ impl Restore<'_> {
                 }
             }
         }
+        self.collect().await?;
+        self.report();
         Ok(())
     }
 
@@ -219,17 +212,31 @@ impl Restore<'_> {
         Ok(())
     }
 
-    fn report(&mut self, report: &mut impl FnMut(&RelPath, Outcome)) {
+    fn report(&mut self) {
         while let Some(placed) = self.results.remove(&self.reported) {
             let path = &self.jobs[self.reported].path;
             match placed {
                 Ok((kept, device)) => {
                     self.restored.push((path, device));
-                    report(path, Outcome::Restored { kept });
+                    (self.output)(path, Outcome::Restored { kept });
                 }
-                Err(error) => report(path, Outcome::Failed(error.to_string())),
+                Err(error) => (self.output)(path, Outcome::Failed(error.to_string())),
             }
             self.reported += 1;
+        }
+    }
+}
+
+/// After a signal or a lost connection, the user must still learn of each file that was written.
+impl<O: FnMut(&RelPath, Outcome)> Drop for Restore<'_, O> {
+    fn drop(&mut self) {
+        if let Some((mut writing, _, device)) = self.writing.take() {
+            let written = writing.finish().filter(|(_, is_written)| *is_written);
+            self.results.extend(written.map(|(file, _)| (file.number, Ok((None, device)))));
+        }
+        while let Some(number) = self.results.keys().next() {
+            self.reported = *number;
+            self.report();
         }
     }
 }
