@@ -6,13 +6,21 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
 use super::{LONG, SHORT};
-use crate::sim::net::Net;
+use crate::folder::FileSystem;
+use crate::sim::net::{Net, path};
 use crate::sync::publish::PUBLISH_THRESHOLD;
 
 const PAUSE: Duration = Duration::from_secs(5);
 
+/// Writes as `cp` does, without a flush.
 fn save_many(net: &mut Net, directory: &str, count: usize) {
-    (0..count).for_each(|number| net.save(0, &format!("{directory}/{number}"), &format!("{directory} {number}")));
+    net.advance_time(Duration::from_millis(1));
+    let disk = net.peers[0].disk.editor();
+    disk.make_directory(&path(directory), 0o755).unwrap();
+    for name in (0..count).map(|number| format!("{directory}/{number}")) {
+        disk.write_at(&disk.create(&path(&name)).unwrap(), name.as_bytes(), 0).unwrap();
+    }
+    net.peers[0].engine.iter_mut().for_each(|engine| engine.touch(path(directory), true));
 }
 
 /// Returns two peers, of which the first has just flushed its whole disk. That has the ignored directory `hidden`.
@@ -64,7 +72,6 @@ fn new_files_after_a_flush_are_durable_when_published() {
 fn files_after_a_step_back_of_the_clock_are_durable_when_published() {
     assert_durable_when_published(|net| {
         net.peers[0].is_ahead -= 20_000_000_000;
-        net.advance_time(Duration::ZERO);
         save_many(net, "later", 20);
     });
 }
