@@ -118,3 +118,24 @@ fn escapes_and_quoted_input_stay_within_the_memory() {
         assert!(send("POST", path, body).expect(400).body.len() < 4000, "{path}");
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn replica_returns_the_memory_of_its_backlog_after_an_absence() {
+    if crate::common::system::is_proc_hidden() {
+        return crate::common::skip("Linux (the metric of resident memory)");
+    }
+    let mut replicas = Replicas::of_three(&[]);
+    let value = format!("\"{}\"", "v".repeat(100_000));
+    replicas.kill(2);
+    (0..800).for_each(|number| drop(replicas.put(0, &format!("k{}", number % 20), &value)));
+    let full = metric(replicas.addr(0), "resident_memory_bytes");
+    replicas.start(2);
+    replicas.wait_same();
+    for number in 0..3 {
+        eventually("free memory", || {
+            let resident = metric(replicas.addr(number), "resident_memory_bytes");
+            (resident < full - 40 * MIB).then_some(()).ok_or(format!("node {number}: {full} -> {resident}"))
+        });
+    }
+}

@@ -15,27 +15,31 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Less than this is not worth a snapshot, or a walk through the heap.
 const WORTH_FREEING: u64 = 4 << 20;
 
-/// Runs until the node stops. `usage` measures the machine's store, and `compact` writes a snapshot.
+/// Runs until the node stops. `usage` measures the machine's store, `backlog` a log that shrinks by itself, and `compact` writes a snapshot.
 pub(super) async fn run<P: Protocol + 'static>(
     handle: Handle<P>,
     quota: Arc<Quota>,
     usage: fn(&P, &Quota) -> Usage,
+    backlog: fn(&P) -> u64,
     set_limits: impl Fn(&mut P, Limits) + Clone + Send + 'static,
     compact: impl AsyncFn() -> Result<bool, Stopped>,
 ) -> Result<(), Stopped> {
     if Budget::of_process().is_small() {
         netbelt_heap::map_large_allocations();
     }
-    let (mut data, mut heap) = (Shrinkage::default(), Heap::default());
+    let (mut data, mut log, mut heap) = (Shrinkage::default(), Shrinkage::default(), Heap::default());
     loop {
         let (changed, quota, set_limits) = (quota.changed(), Arc::clone(&quota), set_limits.clone());
         let update = handle.configure(move |machine| {
             let usage = usage(machine, &quota);
             set_limits(machine, quota.limits(usage.max_data_bytes));
             quota.fullness.log(&usage, false);
-            usage.data_bytes
+            (usage.data_bytes, backlog(machine))
         });
-        let bytes = update.await?;
+        let (bytes, log_bytes) = update.await?;
+        if log.has_halved(log_bytes) {
+            (log.peak, heap.trimmed_at) = (log_bytes, 0);
+        }
         let has_settled = bytes == data.latest;
         if data.has_halved(bytes) {
             compact().await?; // if this returns early, a long snapshot continues, or one arrives from the leader
@@ -47,7 +51,7 @@ pub(super) async fn run<P: Protocol + 'static>(
     }
 }
 
-/// The size of the data, and its maximum since the last snapshot that freed space.
+/// A size, and its maximum since space was last freed.
 #[derive(Default)]
 struct Shrinkage {
     peak: u64,
@@ -55,7 +59,7 @@ struct Shrinkage {
 }
 
 impl Shrinkage {
-    /// Returns true if the deletes have paused, and have removed half of the data.
+    /// Returns true if the size has fallen by half, and has stopped falling.
     fn has_halved(&mut self, bytes: u64) -> bool {
         let is_falling = bytes < std::mem::replace(&mut self.latest, bytes);
         self.peak = self.peak.max(bytes);

@@ -192,7 +192,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
         let update = move |machine: &mut Replicated<A>, limits| {
             links.announce_spare_disk(set_limits(machine, limits, &own, disk.space()));
         };
-        tasks.spawn(upkeep::run(handle.clone(), quota, usage_with_deleted, update, compact));
+        tasks.spawn(upkeep::run(handle.clone(), quota, usage_with_deleted, |_| 0, update, compact));
     }
     let (ended, connected) = (tasks.until_end(std::future::pending::<()>()), Arc::clone(&api));
     tokio::spawn(async move {

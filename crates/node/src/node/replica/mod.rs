@@ -110,7 +110,14 @@ pub fn start(site: Site, mut config: Config, print: Print) -> Result<Node, Error
     tasks.spawn(full_disk::compact(reserve, snapshot_bytes, async move || compacting.compact().await));
     let compacting = api.clone();
     let compact = async move || compacting.compact().await;
-    tasks.spawn(upkeep::run(handle.clone(), quota, usage, Replica::set_limits, compact));
+    tasks.spawn(upkeep::run(
+        handle.clone(),
+        quota,
+        usage,
+        |machine| machine.log().kept_bytes(),
+        Replica::set_limits,
+        compact,
+    ));
 
     let handover_timeout = DRAIN.min(*config.machine.election_timeout.end());
     let (names, names_by_addr) = (site.names, BTreeMap::new());
