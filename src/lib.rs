@@ -17,8 +17,8 @@
 //! | a test of your state machine or protocol under faults, with seeds | [`sim`] | `replicated_counter simulate` |
 //! | a bounded pool of workers with ordered results | [`pool`] | `pool` |
 //!
-//! Run an example with `cargo run --example NAME`; the top of its file in `examples/` has the arguments. The library needs Linux and a
-//! tokio runtime, and logs through `tracing`. A program that only needs the client can depend on the crate `netbelt-client`.
+//! Run an example with `cargo run --example NAME`; the top of its file in `examples/` has the arguments. The library needs Linux or macOS,
+//! and a tokio runtime. It logs through `tracing`. A program that only needs the client can depend on the crate `netbelt-client`.
 //!
 //! The other modules are the tools' plumbing. They are hidden here, and their released items keep compiling.
 

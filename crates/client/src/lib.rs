@@ -1,5 +1,5 @@
 //! An asynchronous client of `raft-node`, the replicated key-value store of netbelt. It fails over between the nodes, applies each write at
-//! most once, and reuses its connections. It needs Linux and a tokio runtime with I/O and timers, and logs through `tracing`.
+//! most once, and reuses its connections. It needs Linux or macOS, and a tokio runtime with I/O and timers. It logs through `tracing`.
 //!
 //! ```no_run
 //! use netbelt_client::{Client, Condition, Current, Lifetime};
