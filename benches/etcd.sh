@@ -12,7 +12,7 @@
 #   memory  the resident memory of the largest node in new clusters, after equal numbers of writes to 10,000 keys
 #
 # `each` and `tls` also measure the floor: one process that answers gRPC calls with raft-node's libraries, but without any work.
-# The processor time of the servers is that of all three. It includes the busy polling of raft-node.
+# The processor time of the servers is that of all three, and the leader's is a part of it. It includes the busy polling of raft-node.
 #
 # Environment: see lib.sh; BIN, the same as NETBELT_BIN; ROWS (all); CLIENTS, for `each` and `tls` (1 64 256); SECONDS_EACH (1); VALUE,
 # in bytes (256); WATCHERS, a multiple of 100 (10000); KEYS, in the list (100000, at least 10000); WRITES, for `memory`
@@ -99,12 +99,20 @@ load() {
     kind=$3
     [ "${server%@*}" = raft-node ] || kind=${4:-$3}
     sync
+    before=$(ticks)
     LOAD_PIDS=$(cat "$dir/$server.pids") "$WRITE_LOAD" "$kind" "$leader" "$2" "$seconds" "$value" >"$dir/load" || fail "$server failed: $1"
     record "$1, $2 at once: per second" "$server" "$(cut -f 1 "$dir/load")"
     record "$1, $2 at once: p99, ms" "$server" "$(millis 3 "$dir/load")"
     [ "$row" != bulk ] || return 0 # the lists would count as the time of the writes
     record "$1, $2 at once: processor time of the servers, us per call" "$server" "$(cut -f 5 "$dir/load")"
+    record "$1, $2 at once: processor time of the leader, us per call" "$server" \
+        "$(echo "$before $(ticks) $(cut -f 5 "$dir/load")" | awk '{ print $5 * ($3 - $1) / ($4 - $2) }')"
     record "$1, $2 at once: processor time of the client, us per call" "$server" "$(cut -f 6 "$dir/load")"
+}
+# Prints the processor time of the server's leader, and that of all its nodes.
+ticks() {
+    xargs printf '/proc/%s/stat\n' <"$dir/$server.pids" |
+        xargs awk -v leader="$(cat "$dir/$server.leader")" 'NR == leader { own = $14 + $15 } { all += $14 + $15 } END { print own, all }'
 }
 millis() { awk -v column="$1" '{ sum += $column } END { if (NR) print sum / NR / 1000 }' "$2"; }
 fill() { "$WRITE_LOAD" fill "$leader" "$1" "$value" || fail "$server failed to store $1 keys"; }
@@ -158,6 +166,7 @@ use_clusters() {
         nodes=$(client_addr 1),$(client_addr 2),$(client_addr 3)
         "start_$(echo "${server%@*}" | tr - _)"
         echo "${pids#"$earlier"}" >"$dir/$server.pids"
+        echo $((${leader##*:} - port)) >"$dir/$server.leader"
         leaders="$leaders $server=$leader"
     done
     in_turn fill 10000
