@@ -33,6 +33,7 @@
 #   0.6.0/marked       marked   the first whose backups store the identity of their source, and mark a cut run
 #   0.6.0/folder       folder   the first with the folder `member`
 #   0.6.0/KIND         KIND     15898108, for the others
+#   0.7.0/saved        saved    the first that saves etcd's format, and has the file `member/snap`
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -277,6 +278,22 @@ folder() {
     stop one
     netbelt etcdutl snapshot restore whole.backup --name one --data-dir restored
     pack started restored
+}
+
+# A backup in etcd's format, with leases and a key that was written twice, and the directory of its member.
+saved() {
+    rctl() { raft-ctl --nodes 127.0.0.1:21911 -q --timeout 60s "$@"; }
+    netbelt etcd --name one --listen-client-urls http://127.0.0.1:21911 --listen-peer-urls http://127.0.0.1:21921 --data-dir started \
+        --log-level error >/dev/null &
+    echo "{\"pid\":$!}" >one.ready
+    within 600 rctl set saved 1
+    for value in 1 2; do rctl set twice $value; done
+    rctl set leased 3 --lease "$(rctl lease grant 50years)"
+    rctl set ttl 4 --ttl 50years
+    rctl list --json >"$sample/list.jsonl"
+    etcdctl --endpoints 127.0.0.1:21911 snapshot save "$sample/etcd.backup"
+    stop one
+    pack started
 }
 
 # Directories of a `netbelt etcd` without peers. `unproven` is a copy that was killed while it listened for members, `outgrown` is a copy

@@ -139,6 +139,14 @@ fn unproven_copy_stays_a_copy_until_etcd_accepts_it() {
 }
 
 #[test]
+fn member_folder_with_the_file_that_stops_etcd_opens() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack("0.7.0/saved", dir.path());
+    assert!(dir.path().join("started/member/snap").is_file());
+    assert_serves_saved_key(lone_member(dir.path(), "--data-dir started"));
+}
+
+#[test]
 fn member_folders_open_and_their_marks_show_a_mixture() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();

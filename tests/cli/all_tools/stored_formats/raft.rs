@@ -196,6 +196,11 @@ fn raft_ctl_restores_leases_from_backup_etcd_backup_and_dump() {
 }
 
 #[test]
+fn raft_ctl_restores_leases_from_backup_in_etcds_format() {
+    assert_backup_restores("0.7.0/saved", "etcd.backup");
+}
+
+#[test]
 fn raft_node_opens_directory_from_restore() {
     for sample in ["0.3.0/founded", "0.4.0/founded"] {
         let dir = tempfile::tempdir().unwrap();
