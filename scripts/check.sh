@@ -145,6 +145,7 @@ group_browser() {
     scripts/play.sh || [ $? = 3 ] # 3: without the target, which the tests report
     # shellcheck disable=SC2086
     scripts/test.sh --tests -- --ignored $browser_tests
+    tests/site.sh
 }
 
 group_etcd() {

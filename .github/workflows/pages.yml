@@ -1,5 +1,5 @@
-# Publishes the page of netsim play on request. In the repository's settings, the source of Pages must be "GitHub Actions".
-name: Publish the course
+# Publishes the site of scripts/site.py on request. In the repository's settings, the source of Pages must be "GitHub Actions".
+name: Publish the manual and the course
 
 on: workflow_dispatch
 
@@ -17,7 +17,9 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --target wasm32-unknown-unknown
-      - run: mkdir -p target/site && scripts/play.sh --notices target/site/index.html
+      - uses: mamba-org/setup-micromamba@v2
+      - run: micromamba create -y -q -p "$RUNNER_TEMP/tools" -c conda-forge mdbook=0.5 lychee=0.23
+      - run: PATH=$PATH:$RUNNER_TEMP/tools/bin scripts/site.py --source "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_SHA"
       - uses: actions/upload-pages-artifact@v4
         with:
           path: target/site
