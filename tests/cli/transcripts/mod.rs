@@ -20,7 +20,7 @@ use std::process::{Command, Stdio};
 
 use regex::{Captures, Regex};
 
-use self::script::{Step, Until, script, steps};
+use self::script::{Pace, Step, Until, script, steps};
 use crate::common::{WAIT_TIMEOUT, program_dir};
 
 /// A documentation page, and the waits that its transcript needs.
@@ -111,6 +111,11 @@ fn differences(steps: &[Step], printed: &str, varies: &[Regex]) -> (Vec<String>,
 
 #[track_caller]
 fn runs_as_written(page: &Page) {
+    runs_at(Pace::Typed(page.waits), page);
+}
+
+#[track_caller]
+fn runs_at(pace: Pace<'_>, page: &Page) {
     let container = ["--net", "--pid", "--kill-child", "--mount-proc"];
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
     let text = fs::read_to_string(root.join(page.path)).unwrap();
@@ -133,7 +138,7 @@ fn runs_as_written(page: &Page) {
     }
     let steps = steps(&text);
     assert!(steps.len() >= 2, "{steps:?}");
-    let script = MACHINE.to_owned() + &script(&steps, page.waits);
+    let script = MACHINE.to_owned() + &script(&steps, pace);
     fs::write(dir.path().join("transcript.sh"), &script).unwrap();
     let out = dir.path().join("transcript.out");
     let output = fs::File::create(&out).unwrap();
@@ -170,7 +175,5 @@ fn wrong_number_in_documented_output_is_detected() {
 #[test]
 #[ignore = "slow"]
 fn readme_matches_real_output() {
-    let waits = &[("9000 hello", Until::JobEnded)];
-    // Any idle worker can take a job.
-    runs_as_written(&Page { path: "README.md", varies: &["^worker ([12]):"], waits });
+    runs_at(Pace::Pasted, &Page { path: "README.md", varies: &["^connected .* in ([0-9.]+ [mu]s)$"], waits: &[] });
 }

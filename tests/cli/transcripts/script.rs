@@ -16,6 +16,14 @@ pub(super) enum Until {
     JobEnded,
 }
 
+#[derive(Clone, Copy)]
+pub(super) enum Pace<'a> {
+    /// The reader waits for ready lines, and for each condition after the one command that ends with its text.
+    Typed(&'a [(&'a str, Until)]),
+    /// The reader waits for nothing.
+    Pasted,
+}
+
 /// The commands that a wait may run. None of them changes anything.
 const QUERY: &str =
     r"^(curl|ls|raft-ctl status|raft-ctl members|bully-elect status|belt-view --once)( [a-z0-9][a-z0-9.:/-]*)?$";
@@ -86,8 +94,8 @@ pub(super) fn steps(page: &str) -> Vec<Step> {
     steps
 }
 
-/// Each of the `waits` follows the one command that ends with its text.
-pub(super) fn script(steps: &[Step], waits: &[(&str, Until)]) -> String {
+pub(super) fn script(steps: &[Step], pace: Pace<'_>) -> String {
+    let waits = if let Pace::Typed(waits) = pace { waits } else { &[] };
     for (end, _) in waits {
         assert_eq!(steps.iter().filter(|step| step.command.ends_with(end)).count(), 1, "commands that end with {end}");
     }
@@ -101,11 +109,11 @@ pub(super) fn script(steps: &[Step], waits: &[(&str, Until)]) -> String {
         if step.shown.is_empty() && !command.contains("  # ") {
             script += "[ $? = 0 ] || exit 1\n";
         }
-        if command.starts_with("dht-get ") {
+        if command.rsplit("&& ").next().unwrap().starts_with("dht-get ") {
             script += "echo\n"; // dht-get ends its line only on a terminal
         }
         let own = waits.iter().filter(|(end, _)| command.ends_with(end)).map(|(_, until)| *until);
-        for until in step.usual_wait().into_iter().chain(own) {
+        for until in step.usual_wait().filter(|_| matches!(pace, Pace::Typed(_))).into_iter().chain(own) {
             writeln!(script, "poll {}", until.condition()).unwrap();
         }
     }
@@ -115,11 +123,11 @@ pub(super) fn script(steps: &[Step], waits: &[(&str, Until)]) -> String {
 #[test]
 #[should_panic = "may act"]
 fn wait_that_acts_is_rejected() {
-    script(&steps("    $ true"), &[("true", Until::Reports("raft-ctl members remove n3", "removed"))]);
+    script(&steps("    $ true"), Pace::Typed(&[("true", Until::Reports("raft-ctl members remove n3", "removed"))]));
 }
 
 #[test]
 #[should_panic = "may have other jobs"]
 fn job_number_is_rejected() {
-    script(&steps("    $ kill %1"), &[]);
+    script(&steps("    $ kill %1"), Pace::Pasted);
 }
