@@ -225,7 +225,7 @@ install_tools() {
 
 # Creates the users of the system units and the directory of their settings, if systemd searches the prefix.
 prepare_units() {
-    echo "The units are below $prefix/lib/systemd and $prefix/share/systemd. docs/operation.md explains them."
+    echo "The units are below $prefix/lib/systemd and $prefix/share/systemd. docs/install.md explains them."
     case ${prefix%/} in /usr | /usr/local) mkdir -p /etc/netbelt && systemd-sysusers netbelt.conf && return ;; esac
     echo "Before you start a system unit, run as root: systemd-sysusers '$prefix/lib/sysusers.d/netbelt.conf'"
 }

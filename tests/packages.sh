@@ -61,9 +61,10 @@ has_named_pages() {
     for page in ${pages:-none}; do [ -s "$1/share/doc/netbelt/$page" ] || return 1; done
 }
 
-# example FIRST PATTERN: runs the block of the installed README from the command FIRST on. Its output must match PATTERN.
+# example FIRST PATTERN [PAGE]: runs the block of the installed README, or of PAGE, from the command FIRST on.
+# Its output must match PATTERN.
 example() {
-    sed -n "/^    \(\$ \)\?$1/,/^\$/p" "$manual/README.md" | sed '/^$/Q; s/^    //' >block
+    sed -n "/^    \(\$ \)\?$1/,/^\$/p" "$manual/${3:-README.md}" | sed '/^$/Q; s/^    //' >block
     if grep -q '^\$ ' block; then sed -n 's/^\$ //p' block; else cat block; fi >commands
     : >printed
     while read -r line; do
@@ -71,7 +72,7 @@ example() {
         case $line in *'&') logged 'ready on' printed ;; esac
     done <commands
     logged "$2" printed
-    pass "the README's example of $1"
+    pass "the example of $1 in ${3:-README.md}"
     end_servers
 }
 
@@ -88,12 +89,12 @@ try_installation() {
     example udp-listen 'Received 5 bytes'
     example 'seq 3' '{"input":"2","exit":1}'
     example 'netbelt cluster up' '^green$'
-    example 'netsim replica' '"lost":[1-9]'
+    example 'netsim replica --seed 2' '"lost":[1-9]' docs/netsim.md
     if [ -n "$ETCDCTL" ]; then
         ln -s "$ETCDCTL" bin/etcdctl
-        example 'netbelt etcd' '^OK$'
+        example 'netbelt etcd .*&' '^OK$' docs/etcd.md
     else
-        echo "SKIPPED the README's example of etcd: needs etcdctl" >&2
+        echo "SKIPPED the example of etcd: needs etcdctl" >&2
     fi
     # This ssh runs the remote command in the directory 'server'.
     install /dev/stdin bin/ssh <<'END'
@@ -103,7 +104,7 @@ shift $(($# - 1))
 cd server && HOME=$PWD exec sh -c "$1"
 END
     echo milk >notes/list
-    example 'sync-peer once' .
+    example 'sync-peer once notes --with server' . docs/sync-peer.md
     check "which copies the file" cmp notes/list server/notes/list
     check "an exercise runs with the installed tools" "$manual/scripts/raft-basics.sh" </dev/null
     [ ! -e "$packages/netbelt-$(version)-play.html" ] || try_course

@@ -15,9 +15,10 @@ nodes='raft-node replica-node bully-elect dht-node'
 
 install_deb() { dpkg --force-depends --install "$1"; }
 unpack() { mkdir -p new && tar -xzf "$archive" -C new --strip-components 1; }
-# from_manual FIRST LAST: runs the commands of the runbook between the lines that match these patterns.
+# from_manual FIRST LAST: runs the commands of the manual between the lines that match these patterns.
 from_manual() {
-    commands=$(sed -n "/^    .*$1/,/$2/p" "$root/docs/operation.md" | sed "s/sudo //g; s|netbelt-[^ ]*tar.gz|$archive|")
+    commands=$(sed -n "/^    .*$1/,/$2/p" "$root/docs/install.md" "$root/docs/operation.md" |
+        sed "s/sudo //g; s|netbelt-[^ ]*tar.gz|$archive|")
     bash -ec "${commands:-false}"
 }
 ctl() { raft-ctl --nodes 127.0.0.1:7001 --key-file /etc/netbelt/belt.key --timeout 30s "$@"; }

@@ -63,7 +63,7 @@ fn tree() -> Vec<String> {
 
 fn pages() -> Vec<PathBuf> {
     let mut pages = files(&root().join("docs"), "md");
-    let top = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"];
+    let top = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "benches/README.md"];
     pages.extend(top.map(|page| root().join(page)));
     pages.extend(LISTED.map(|folder| root().join(folder).join("README.md")));
     pages

@@ -59,7 +59,7 @@ fn sync_peer_units_allow_every_directory_of_user() {
 fn steps_of_guide_create_files_that_unit_reads() {
     let etc = tempfile::tempdir().unwrap();
     let moved = |text: &str| text.replace("/etc/", &format!("{}/", etc.path().display()));
-    let guide = read("docs/operation.md");
+    let guide = read("docs/install.md");
     let section = guide.split_once("## With systemd").unwrap().1.lines();
     let steps = section.skip_while(|line| !line.starts_with("    ")).map_while(|line| line.strip_prefix("    "));
     let steps: Vec<_> = steps.filter(|step| !step.starts_with("systemctl ")).collect();

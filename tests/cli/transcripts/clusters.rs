@@ -16,6 +16,12 @@ fn sync_peer_manual_matches_real_output() {
 
 #[test]
 #[ignore = "slow"]
+fn backup_manual_matches_real_output() {
+    runs_as_written(&Page { path: "docs/backup.md", ..Page::default() });
+}
+
+#[test]
+#[ignore = "slow"]
 fn belt_view_manual_matches_real_output() {
     // The leader, its term and the reason for its election depend on the timing of the first election.
     let varies = &[
