@@ -7,6 +7,7 @@
 #   reconnect  a new connection for each message
 #   latency    1 connection, 64 bytes
 #   idle       the memory of tcp-echo with many idle connections
+# Many rounds of `reconnect` can fill a firewall's table of connections: then run the script in a network namespace.
 # Environment: see lib.sh; ROWS (all); SECONDS_EACH (1); IDLE, the number of idle connections (10000; 0 skips them)
 set -eu
 
