@@ -175,5 +175,8 @@ fn wrong_number_in_documented_output_is_detected() {
 #[test]
 #[ignore = "slow"]
 fn readme_matches_real_output() {
-    runs_at(Pace::Pasted, &Page { path: "README.md", varies: &["^connected .* in ([0-9.]+ [mu]s)$"], waits: &[] });
+    runs_at(
+        Pace::Pasted,
+        &Page { path: "README.md", varies: &["^connected to [0-9.:]+ in ([0-9.]+ [mu]s)$"], waits: &[] },
+    );
 }
