@@ -5,7 +5,7 @@ mkdir -p "${1:?usage: scripts/generate/manual.sh DIR}"
 out=$(cd "$1" && pwd)
 cd "$(dirname "$0")/../.."
 set -- README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs
-linked=$(find "$@" -type f -name '*.md' -exec grep -HoE '\]\([^):#]+[)#]' {} + |
+linked=$(find "$@" scripts/README.md -type f -name '*.md' -exec grep -HoE '\]\([^):#]+[)#]' {} + |
     sed -e 's|[^/]*:](||; s/.$//' -e :up -e 's|[^/.][^/]*/\.\./||' -e 't up' | sort -u)
 # A user's draft may link to anything. tests/packages.sh checks the links of the manual.
 while read -r path; do

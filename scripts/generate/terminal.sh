@@ -23,18 +23,10 @@ if [ "${1:-}" = --session ]; then
 fi
 
 need jq freeze
-find_tools netbelt raft-ctl
 out=${1:-$root/docs/pictures/terminal.png}
 case $out in /*) ;; *) out=$PWD/$out ;; esac
-PATH=$(cd "$NETBELT_BIN" && pwd):$PATH
-work=$(mktemp -d)
-cd "$work"
-remove_work() {
-    netbelt cluster destroy >/dev/null || true
-    rm -rf "$work"
-}
-end_with remove_work
+begin_demo netbelt raft-ctl
 # The picture has its own background and border, so that it is legible on light and dark pages.
-freeze --execute "'$root/scripts/generate/terminal.sh' --session" --output "$out" --window --background '#161b22' --padding 16 \
+freeze --execute "'$root/scripts/generate/terminal.sh' --session" --output picture.png --window --background '#161b22' --padding 16 \
     --border.radius 6 --border.width 1 --border.color '#6e7681' --font.size 11 --font.ligatures=false </dev/null
-chmod 644 "$out"
+cat picture.png >"$out"
