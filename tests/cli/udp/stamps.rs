@@ -236,6 +236,33 @@ fn interrupted_sender_reports_datagram_count_to_listener() {
     assert_eq!(counts_per_run, expected);
 }
 
+/// `timeout -s INT` sends a second signal, which ends the process during the final datagrams.
+#[test]
+fn summary_precedes_the_final_datagrams() {
+    let receiver = client("127.0.0.1:0");
+    let mut command = udp_send();
+    command.args([
+        "--json",
+        &receiver.local_addr().unwrap().to_string(),
+        "--stamp",
+        "--rate",
+        "20",
+        "--duration",
+        "1m",
+    ]);
+    let mut sender = Process::start(command);
+    let next = || {
+        let mut datagram = [0; 2048];
+        let length = receiver.recv(&mut datagram).unwrap();
+        number(&datagram[..length])
+    };
+    assert!(next().is_some());
+    sender.signal("INT");
+    while next().is_some() {}
+    sender.kill();
+    assert_eq!(sender.out.event("summary")["interrupted"], true);
+}
+
 #[test]
 fn jitter_matches_rfc_3550_formula() {
     let mut server = listener(&[]);
