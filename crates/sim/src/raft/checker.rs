@@ -133,14 +133,15 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks that a majority has stored an entry that the leader has committed (Raft, Figure 2). The membership may have changed once
-    /// since the commit, so a majority of either the old or the new members is enough.
+    /// Checks that a majority has stored an entry that the leader has committed (Raft, Figure 2). A leader counts by its latest
+    /// configuration, and may have appended another since, so a majority of any configuration from the entry on is enough.
     fn check_durable(&self, node: NodeId, raft: &Raft, entry: Position) -> Result<(), String> {
         if raft.role() != RoleName::Leader {
             return Ok(());
         }
         let disks = self.disks.iter().filter(|(_, disk)| disk.log.has(entry)).map(|(id, _)| *id).collect();
-        if raft.configuration().is_majority(&disks) || raft.log().configuration_at(entry.index).is_majority(&disks) {
+        let log = raft.log();
+        if (entry.index.0..=log.last().index.0).any(|index| log.configuration_at(Index(index)).is_majority(&disks)) {
             return Ok(());
         }
         Err(format!("durability: {node} has committed {entry:?}, but only the disks of {disks:?} have it"))
