@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
-use super::device_names::short_id;
+use super::device_names::{format_time, short_id};
 use super::error::Error;
 use super::paths::{path_event, path_of};
 use super::status::SyncStatus;
@@ -410,7 +410,13 @@ pub(super) fn past_versions(
     let below = past.below(&then).filter_map(|(old, node)| Some((old.renamed(&then, &path)?, node.entry.clone())));
     let versions: Vec<_> = here.into_iter().chain(below).collect();
     if versions.is_empty() {
-        return Err(format!("'{path}' did not exist at this time: sync-peer log lists its changes"));
+        let is_later = |first: &WallTime| matches!(at, Some(Moment::At(time)) if time < *first);
+        return Err(match history.events_from(0).next().map(|first| first.time).filter(is_later) {
+            Some(first) => {
+                format!("'{path}' did not exist at this time: the log begins only at {}", format_time(first))
+            }
+            None => format!("'{path}' did not exist at this time: sync-peer log lists its changes"),
+        });
     }
     Ok(versions)
 }

@@ -76,6 +76,15 @@ fn restore_of_many_small_files_reports_each_in_order() {
 }
 
 #[test]
+fn time_before_the_first_run_names_the_start_of_the_log() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo 1 >docs/a");
+    site.back_up("");
+    let result = site.run("restore out a --with b --at 1d");
+    assert!(result.stderr.contains("the log begins only at 20") && !site.path("out").exists(), "{result:?}");
+}
+
+#[test]
 fn interrupted_restore_reports_each_written_file() {
     let site = Site::new();
     site.shell("mkdir -p docs/a docs/z; for n in $(seq 10 59); do echo $n >docs/a/$n; done");
