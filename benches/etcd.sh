@@ -111,6 +111,7 @@ load() {
 }
 # Prints the processor time of the server's leader, and that of all its nodes.
 ticks() {
+    # shellcheck disable=SC2016  # the fields are awk's
     xargs printf '/proc/%s/stat\n' <"$dir/$server.pids" |
         xargs awk -v leader="$(cat "$dir/$server.leader")" 'NR == leader { own = $14 + $15 } { all += $14 + $15 } END { print own, all }'
 }
