@@ -66,7 +66,9 @@ fn restore_of_many_small_files_reports_each_in_order() {
     site.shell("mkdir -p docs/a docs/tight docs/z; for d in a tight z; do for n in $(seq 10 59); do echo $d$n >docs/$d/$n; done; done");
     site.shell(": >docs/a/11; seq 30000 >docs/z/40; chmod 555 docs/tight");
     site.back_up("");
-    site.shell("mkdir -p out/z; : >out/z/.sync-peer-restore.2.tmp~; echo other >out/z/58; printf x 1<>b/a/30");
+    site.shell("mkdir -p out/z; : >out/z/.sync-peer-restore.2.tmp~; echo other >out/z/58");
+    // A file system with reflinks has an intact copy.
+    site.shell("rm -rf b/.sync/copies; printf x 1<>b/a/30");
     let restored = site.run("restore out . --with b").expect(1).expect_stderr(&["a/30", "damaged"]);
     let paths = Vec::from_iter(restored.stdout.lines().filter(|line| line.contains('/')));
     assert!(paths.len() >= 149 && paths.is_sorted(), "{paths:?}");
