@@ -40,9 +40,13 @@ impl Mount {
     }
 
     /// Unmounts the image, and mounts it again, which replays its journal.
+    ///
+    /// It mounts a copy, because another test's mount namespace can keep the old file system, which Linux would then reuse.
     pub(crate) fn mount_again(&self) {
+        let script =
+            r#"umount "$0"; cp --sparse=always "$0.img" "$0.new"; mv "$0.new" "$0.img"; mount -o loop "$0.img" "$0""#;
         let mut command = Command::new("sh");
-        command.args(["-c", r#"umount "$0" && mount -o loop "$0.img" "$0""#]).arg(&self.0);
+        command.args(["-ec", script]).arg(&self.0);
         super::run(command).expect(0);
     }
 
