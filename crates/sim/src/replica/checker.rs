@@ -132,7 +132,8 @@ impl Checker {
                 "durability: {node} has the promise {before:?} on its disk, but restarts with {now:?}"
             ));
         }
-        if !machine.log().had(disk.log.last()) {
+        // Such a node may also free its first entry at once, and a compacted log does not know the origin.
+        if disk.log.last() != Position::ORIGIN && !machine.log().had(disk.log.last()) {
             return Err(format!(
                 "durability: the log of {node} ends with {:?} on its disk, but with {:?} after the restart",
                 disk.log.last(),

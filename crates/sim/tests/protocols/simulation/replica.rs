@@ -26,7 +26,7 @@ fn run_seeds(seeds: impl IntoIterator<Item = u64>, choices: &[(&'static str, &st
 
 #[test]
 fn chosen_seeds_of_replica_simulation_are_safe() {
-    let sum = run_seeds([0, 1, 4, 5, 7, 30, 190, 1260], &[]);
+    let sum = run_seeds([0, 1, 4, 5, 7, 30, 129, 190, 1260], &[]);
     assert!(sum.acknowledged > 100, "the runs must do something: {sum}");
 }
 
