@@ -33,7 +33,7 @@ pub(super) async fn run<P: Protocol + 'static>(
         let update = handle.configure(move |machine| {
             let usage = usage(machine, &quota);
             set_limits(machine, quota.limits(usage.max_data_bytes));
-            quota.fullness.log(&usage, false);
+            quota.log_fullness(&usage, false);
             (usage.data_bytes, backlog(machine))
         });
         let (bytes, log_bytes) = update.await?;

@@ -1,8 +1,7 @@
 //! Logs that a store is nearly full, or full.
 
+use std::fmt::Display;
 use std::sync::{Mutex, PoisonError};
-
-use super::quota::Usage;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum State {
@@ -14,12 +13,11 @@ enum State {
 
 /// The state that was logged last, and the percentage of the limit that the data took then.
 #[derive(Debug, Default)]
-pub(crate) struct Fullness(Mutex<(State, u128)>);
+pub(super) struct Fullness(Mutex<(State, u128)>);
 
 impl Fullness {
     /// With large values, the store rejects a write far below its limit.
-    pub(crate) fn log(&self, usage: &Usage, has_rejected: bool) {
-        let percent = u128::from(usage.data_bytes) * 100 / u128::from(usage.max_data_bytes.max(1));
+    pub(super) fn log(&self, percent: u128, usage: impl Display, has_rejected: bool) {
         match self.update(percent, has_rejected) {
             Some(State::Full) => tracing::warn!("the store is full, and rejects writes that grow it: {usage}"),
             Some(State::NearlyFull) => tracing::warn!("the store is nearly full: {usage}"),

@@ -77,7 +77,7 @@ pub(crate) struct Quota {
     offers: Option<Offers>,
     /// The name of the option that sets the limit.
     option: &'static str,
-    pub(crate) fullness: Fullness,
+    fullness: Fullness,
 }
 
 impl Quota {
@@ -131,6 +131,11 @@ impl Quota {
         self.offers.as_ref()
     }
 
+    pub(crate) fn log_fullness(&self, usage: &Usage, has_rejected: bool) {
+        let percent = u128::from(usage.data_bytes) * 100 / u128::from(usage.max_data_bytes.max(1));
+        self.fullness.log(percent, usage, has_rejected);
+    }
+
     /// Returns the limits of this node's machine, if its store may take `data`.
     pub(crate) fn limits(&self, data: u64) -> Limits {
         let limits = Budget::of_process().limits(data);
@@ -176,7 +181,7 @@ impl Quota {
     /// Returns the response to a write that does not fit.
     pub(crate) fn reject(&self, usage: &Usage) -> Refusal {
         if !usage.has_alarm {
-            self.fullness.log(usage, true);
+            self.log_fullness(usage, true);
         }
         usage.refusal()
     }
