@@ -8,3 +8,4 @@ mod v0_2_0;
 mod v0_3_0;
 mod v0_5_0;
 mod v0_6_0;
+mod v0_7_0;
