@@ -7,6 +7,8 @@
 #include <unistd.h>
 
 int sched_getaffinity(pid_t pid, size_t size, cpu_set_t *set) {
+    cpu_set_t *volatile given = set; // strace passes NULL to learn the size, although the header forbids it
+    if (!given) return syscall(SYS_sched_getaffinity, pid, size, NULL);
     CPU_ZERO_S(size, set);
     for (int processor = 0; processor < PROCESSORS; processor++) CPU_SET_S(processor, size, set);
     return 0;
