@@ -558,8 +558,8 @@ impl Cluster {
                 }
             }
             // The test write was lost, so repeat it. This can happen with two simultaneous leaders, if the configuration allows data loss.
-            (Probe::Read { .. }, Ok(Answer::Value { value: None, .. }) | Err(RequestError::NotThere { .. })) => {
-                self.served = None;
+            (Probe::Read { after, .. }, Ok(Answer::Value { value: None, .. }) | Err(RequestError::NotThere { .. })) => {
+                self.served.take_if(|(offset, _)| *offset == after);
             }
             (Probe::Verify, Ok(Answer::Verified { followers, .. })) => {
                 self.verified |= followers.len() + 1 == self.peers.len();

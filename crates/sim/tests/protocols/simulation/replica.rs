@@ -30,6 +30,13 @@ fn chosen_seeds_of_replica_simulation_are_safe() {
     assert!(sum.acknowledged > 100, "the runs must do something: {sum}");
 }
 
+/// In this run, a read of a lost test write times out after the next test write has been served.
+#[test]
+fn late_read_of_a_lost_write_does_not_undo_the_recovery() {
+    let plan = Plan { nodes: 2, ..Plan::default() };
+    assert_eq!(run::<Cluster>(17_991_446_601_242, &plan).err().map(|violation| violation.what), None);
+}
+
 #[test]
 #[ignore = "slow"]
 fn every_seed_of_replica_simulation_is_safe() {
