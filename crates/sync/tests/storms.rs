@@ -89,6 +89,7 @@ fn seeds_of_fixed_faults_converge_without_loss_or_leak() {
         (17_990_681_852_290, "no file stays in place on a renumbered disk"),
         (17_990_691_818_920, "a user saves a file in place of an ignored directory of the peers"),
         (17_990_691_823_640, "a power failure hides the installation of a file that is then ignored"),
+        (17_991_445_731_129, "a crash on a full disk follows the replacement of a file that has a conflict copy"),
         (17_990_691_827_707, "full disks cut the writes of two users to the same text"),
         (17_990_700_772_826, "an ignored file is deleted with its directory before a kill"),
         (17_990_707_665_266, "a user renames a file to another path that a killed peer was updating"),

@@ -16,7 +16,7 @@ use super::index::IndexEntry;
 use super::install::{move_directory, new_directory};
 use super::shared::Shared;
 use crate::folder::{FileSystem, Kind, Stat, WHOLE, is_absent};
-use crate::merge::{Change, Entry, Event, OnDisk, Recall, RelPath};
+use crate::merge::{Change, Disk, Entry, Event, OnDisk, Recall, RelPath};
 use netbelt_protocols::mutant;
 
 /// The start of the name of a temporary file that marks an unfinished run of a backup, and so outlasts the engine.
@@ -190,7 +190,7 @@ fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexE
 }
 
 /// Returns true if the engine renamed the file at `path` before a crash. `known` is the file's index entry. Looks for the file at the paths
-/// that the engine was still updating (`unfinished`), and at those where it had already put a new file (`placed`).
+/// that the engine was still updating (`unfinished`), at those where it had already put a new file (`placed`), and at its conflict copy.
 fn is_moved<F: FileSystem>(
     shared: &mut Shared<F>,
     path: &RelPath,
@@ -204,6 +204,11 @@ fn is_moved<F: FileSystem>(
     }
     if matches!(shared.disk.find(path), Ok(Some(found)) if found.inode == stamp.inode) {
         return false;
+    }
+    // The version store proves nothing about such a file, because a full disk drops the old versions that a file still has.
+    let is_copy = |other: &OnDisk| other.base.iter().any(|event| known.on_disk.base.contains(event));
+    if shared.index.with_content(*content).any(|other| other != path && shared.index.at(other).is_some_and(is_copy)) {
+        return true;
     }
     unfinished.iter().filter(|other| *other != path).any(|other| {
         // Only the user moves a file to a path that needs another content.
