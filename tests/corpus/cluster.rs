@@ -141,7 +141,7 @@ fn check_state(mut state: State) {
     let view = state.open_view();
     assert_eq!(restore(std::iter::from_fn(|| state.next_chunk(view))).as_ref(), Ok(&state));
     let before = state.store().version();
-    let mut state = state.moved_to(1);
+    let mut state = state.moved_and_skipped_to(1, before + kv::versions::GAP);
     for session in [Some(SessionId { client: "c".into(), sequence: 2 }), None] {
         let has_session = session.is_some();
         let operation = Operation::Set { key: "k".into(), value: "v".into(), condition: None };

@@ -114,6 +114,7 @@ impl Client {
         let consistency = if self.stale { "&consistency=stale" } else { "" };
         let path = format!("/snapshot?{}{consistency}", timeout_parameter(self.timeout_share()));
         // A node sends an older format to a client without a name.
+        // Without this header, a node of 0.7.0 omits leases and counts of writes.
         let headers = [("user-agent", concat!("netbelt/", env!("CARGO_PKG_VERSION")).to_owned())];
         let mut nodes = Vec::new();
         for node in &self.nodes {

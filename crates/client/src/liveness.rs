@@ -61,7 +61,7 @@ impl Client {
         }
     }
 
-    /// Any response counts, because an older node lacks the route.
+    /// Any response counts.
     async fn probe(&self, node: &str, limit: Duration) -> Result<(), ClientError> {
         let route = self.pool.route(node, self.keyring.as_ref());
         let mut connection = match self.pool.take(&route, 0, limit) {

@@ -1,4 +1,4 @@
-//! Reads the `/status` of raft-node, replica-node and bully-elect, of any release.
+//! Reads the `/status` of raft-node, replica-node and bully-elect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use netbelt_wire::quorum::majority;
 #[doc(hidden)]
 pub const RAFT: &str = "raft-node";
 
-/// The state of a node. A field is `None` or empty if the node's program or release does not report it.
+/// The state of a node. A field is `None` or empty if the node's program does not report it.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Status {
@@ -113,13 +113,12 @@ impl Status {
         let leader = standing.leader_id.map(String::from);
         let members: Vec<_> = raft.members.into_iter().map(Member::of_raft).collect();
         let leading = members.iter().find(|member| leader.is_some() && member.id == leader);
-        // Older nodes send no code.
-        let only_lacks_leader = health.code == Some(HealthCode::NoLeader) || health.text.starts_with("no leader");
+        let only_lacks_leader = health.code == Some(HealthCode::NoLeader);
         Self {
             program,
             id: standing.node_id.map(String::from).unwrap_or_default(),
             cluster_id: raft.cluster_id,
-            role: if standing.role.is_empty() { raft.state } else { standing.role },
+            role: standing.role,
             term: standing.term,
             leader,
             leader_addr: replica.leader_addr.or_else(|| leading?.addr.clone()),

@@ -75,8 +75,8 @@ pub struct Page {
     pub items: Vec<Item>,
     /// The key after which the next page starts. `None` on the last page.
     pub next: Option<Bytes>,
-    /// The version of the store that the items show. A [watch](Client::watch) after it misses nothing. `None` from a cluster that is too old
-    /// to keep a history.
+    /// The version of the store that the items show. A [watch](Client::watch) after it misses nothing. `None` while the data format has no
+    /// history.
     pub version: Option<u64>,
 }
 

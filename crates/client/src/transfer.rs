@@ -53,7 +53,7 @@ impl Transfer {
         }
     }
 
-    /// Returns `None` if the node is too old, has ended the transfer, or stays unreachable.
+    /// Returns `None` if the node has ended the transfer, or stays unreachable.
     async fn resume(&mut self) -> Option<Stream> {
         let id = self.stream.headers.get(TRANSFER)?.clone();
         let path = format!("{}?resume={}&offset={}", self.route, encoded(&id), self.offset);

@@ -183,7 +183,7 @@ impl Printer {
             let logged = if job.may_be_interrupted() {
                 bar.suspend(|| log.append_failure(host, &entry, job.ended))
             } else {
-                bar.suspend(|| log.append_for(host, &entry))
+                bar.suspend(|| log.append(host, &entry))
             };
             logged.map_err(|error| match error {
                 LogError::Io { path, error }

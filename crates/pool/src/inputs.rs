@@ -11,11 +11,9 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use regex::bytes::Regex;
-
-use super::lines::{Line, Separator};
+use super::lines::Line;
 pub use super::list::Input;
-use super::list::{Dialect, Format, Row, Rows};
+use super::list::{Dialect, Row, Rows};
 use netbelt_base::stdio::Blocking;
 use netbelt_wire::defaults::MAX_JOB_BYTES;
 
@@ -32,16 +30,6 @@ pub enum Source {
     File(PathBuf),
     /// Arguments from the command line.
     Words(Vec<OsString>),
-}
-
-/// Options for grouping and splitting lines into jobs.
-#[derive(Clone, Debug)]
-pub struct Shape {
-    pub separator: Separator,
-    /// Maximum number of input lines per job. If this is 0, each line still starts a job, but the command does not receive the line.
-    pub lines: usize,
-    /// Pattern that splits a line into columns.
-    pub columns: Option<Regex>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -66,7 +54,8 @@ pub enum Error {
 #[derive(Clone, Debug)]
 pub struct Layout {
     pub dialect: Dialect,
-    /// As [`Shape::lines`]. With `usize::MAX`, a job takes as many lines as fit.
+    /// Maximum number of lines per job. With 0, each line starts a job that does not receive it. With `usize::MAX`, a job takes as many
+    /// lines as fit.
     pub lines: usize,
     /// Indices of the sources that are paired row by row with the source before them.
     pub linked: Vec<usize>,
@@ -141,25 +130,11 @@ pub struct Count {
 }
 
 impl Inputs {
-    /// Opens the sources, or standard input if `sources` is empty.
+    /// Opens the sources, or standard input if `sources` is empty, and reads their headers.
     ///
     /// # Errors
-    /// Fails if a source cannot be opened, or if a source other than the first does not fit into memory.
-    pub fn open(sources: &[Source], shape: Shape) -> Result<Self, Error> {
-        Self::open_as(sources, shape, Format::default())
-    }
-
-    /// Opens the sources with the given format, and reads their headers.
-    ///
-    /// # Errors
-    /// Fails like [`Inputs::open`], or if a header cannot be read.
-    pub fn open_as(sources: &[Source], shape: Shape, format: Format) -> Result<Self, Error> {
-        let Shape { separator, lines, columns } = shape;
-        let dialect = Dialect { terminator: separator.byte(), format, columns, has_default_delimiter: false };
-        Self::open_with(sources, Layout { dialect, lines, linked: Vec::new(), wraps: false })
-    }
-
-    pub fn open_with(sources: &[Source], layout: Layout) -> Result<Self, Error> {
+    /// Fails if a source or its header cannot be read, or if a source other than the first does not fit into memory.
+    pub fn open(sources: &[Source], layout: Layout) -> Result<Self, Error> {
         let sources = if sources.is_empty() { &[Source::Stdin] } else { sources };
         let (mut names, mut warnings, mut first, mut origin) = (Vec::new(), Vec::new(), None, Origin::Linked);
         let mut others = Vec::<Table>::new();
@@ -509,8 +484,10 @@ impl fmt::Display for Source {
 mod tests {
     use super::*;
 
-    fn shape(lines: usize, columns: Option<&str>) -> Shape {
-        Shape { separator: Separator::Newline, lines, columns: columns.map(|columns| Regex::new(columns).unwrap()) }
+    fn layout(lines: usize, columns: Option<&str>) -> Layout {
+        let columns = columns.map(|columns| regex::bytes::Regex::new(columns).unwrap());
+        let dialect = Dialect { terminator: b'\n', format: Default::default(), columns, has_default_delimiter: false };
+        Layout { dialect, lines, linked: Vec::new(), wraps: false }
     }
 
     fn words(words: &str) -> Source {
@@ -518,8 +495,8 @@ mod tests {
     }
 
     /// Returns the values of each job, joined with spaces.
-    fn jobs(sources: &[Source], shape: Shape) -> Vec<String> {
-        let inputs = Inputs::open(sources, shape).unwrap().map(|input| match input.unwrap() {
+    fn jobs(sources: &[Source], layout: Layout) -> Vec<String> {
+        let inputs = Inputs::open(sources, layout).unwrap().map(|input| match input.unwrap() {
             Input::Values(values) => String::from_utf8(values.join(&b' ')).unwrap(),
             Input::TooLong(beginning) => format!("{} ..", beginning.len()),
         });
@@ -530,29 +507,29 @@ mod tests {
     fn several_input_sources_yield_all_combinations() {
         let sources = [words("a b"), words("1 2"), words("x y")];
         let wanted = ["a 1 x", "a 1 y", "a 2 x", "a 2 y", "b 1 x", "b 1 y", "b 2 x", "b 2 y"];
-        assert_eq!(jobs(&sources, shape(1, None)), wanted);
-        assert_eq!(Inputs::open(&sources, shape(1, None)).unwrap().counter().jobs(), Some(8));
-        assert_eq!(jobs(&[words("a b"), words("")], shape(1, None)), [""; 0]);
+        assert_eq!(jobs(&sources, layout(1, None)), wanted);
+        assert_eq!(Inputs::open(&sources, layout(1, None)).unwrap().counter().jobs(), Some(8));
+        assert_eq!(jobs(&[words("a b"), words("")], layout(1, None)), [""; 0]);
     }
 
     #[test]
     fn input_lines_are_grouped_into_batches() {
-        assert_eq!(jobs(&[words("1 2 3 4 5")], shape(2, None)), ["1 2", "3 4", "5"]);
-        assert_eq!(Inputs::open(&[words("1 2 3 4 5")], shape(2, None)).unwrap().counter().jobs(), Some(3));
-        assert_eq!(jobs(&[words("1 2")], shape(0, None)), ["", ""]);
+        assert_eq!(jobs(&[words("1 2 3 4 5")], layout(2, None)), ["1 2", "3 4", "5"]);
+        assert_eq!(Inputs::open(&[words("1 2 3 4 5")], layout(2, None)).unwrap().counter().jobs(), Some(3));
+        assert_eq!(jobs(&[words("1 2")], layout(0, None)), ["", ""]);
     }
 
     #[test]
     fn batch_size_is_limited_in_bytes() {
         let line = "x".repeat(MAX_LINES_BYTES / 4);
-        let all = jobs(&[words(&[line.as_str(); 7].join(" "))], shape(100, None));
+        let all = jobs(&[words(&[line.as_str(); 7].join(" "))], layout(100, None));
         assert_eq!(all.iter().map(|job| job.split(' ').count()).collect::<Vec<_>>(), [3, 3, 1]);
     }
 
     #[test]
     fn each_line_of_batch_is_split_into_columns() {
         let table = Source::Words(vec![" a , b,,".into(), "c".into()]);
-        let all = Inputs::open(&[table], shape(2, Some(","))).unwrap().next().unwrap().unwrap();
+        let all = Inputs::open(&[table], layout(2, Some(","))).unwrap().next().unwrap().unwrap();
         assert_eq!(all, Input::Values(["a", "b", "", "", "c"].map(|column| column.as_bytes().to_vec()).to_vec()));
     }
 
@@ -561,8 +538,8 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, ["a", &"x".repeat(MAX_JOB_BYTES + 1), "b", "c"].join("\n")).unwrap();
         let file = Source::File(file.path().to_owned());
-        assert_eq!(jobs(std::slice::from_ref(&file), shape(2, None)), ["a", "64 ..", "b c"]);
-        let second = Inputs::open(&[words("a"), file], shape(1, None));
+        assert_eq!(jobs(std::slice::from_ref(&file), layout(2, None)), ["a", "64 ..", "b c"]);
+        let second = Inputs::open(&[words("a"), file], layout(1, None));
         assert!(matches!(second, Err(Error::TooLong { line: 2, .. })));
     }
 }

@@ -158,13 +158,8 @@ impl Joblog {
         Ok(Self { file, lock: lock.map(LockedFile), path: path.to_owned(), failures: Retractable::default() })
     }
 
-    /// Appends a line for a local job. Uses a single write, so that killing this process does not leave half a line.
-    pub fn append(&mut self, entry: &Entry) -> Result<(), Error> {
-        self.append_for(LOCAL_HOST, entry)
-    }
-
-    /// Appends a line for a job that ran on `host`.
-    pub fn append_for(&mut self, host: &str, entry: &Entry<impl AsRef<[u8]>>) -> Result<(), Error> {
+    /// Appends a line for a job that ran on `host`. Uses a single write, so that killing this process does not leave half a line.
+    pub fn append(&mut self, host: &str, entry: &Entry<impl AsRef<[u8]>>) -> Result<(), Error> {
         self.write(&entry.to_line(host))
     }
 
@@ -394,7 +389,7 @@ mod tests {
         let path = dir.path().join("log");
         let mut log = Joblog::create(&path).unwrap();
         for (command, exit) in [("a", 0), ("a", 1), ("b", 1)] {
-            log.append(&entry(command, exit)).unwrap();
+            log.append(LOCAL_HOST, &entry(command, exit)).unwrap();
         }
         drop(log);
         let (_, mut seen) = Joblog::resume(&path, Skip::Finished).unwrap();
@@ -417,12 +412,12 @@ mod tests {
             let Entry { number, started, took, received, exit, signal, command } = entry(command, exit);
             let entry = Entry { number, started, took, received, exit, signal, command: command.into_bytes() };
             match exit {
-                0 => log.append_for(LOCAL_HOST, &entry).unwrap(),
+                0 => log.append(LOCAL_HOST, &entry).unwrap(),
                 _ => log.append_failure(LOCAL_HOST, &entry, start + Duration::from_millis(ms)).unwrap(),
             }
         }
         log.retract(start + Duration::from_millis(1500)).unwrap();
-        log.append(&entry("next", 0)).unwrap();
+        log.append(LOCAL_HOST, &entry("next", 0)).unwrap();
         let kept = [("old", 1), ("ok", 0), ("late", 1), ("next", 0)].map(|(command, exit)| line(&entry(command, exit)));
         assert_eq!(fs::read_to_string(&path).unwrap(), HEADER.to_owned() + &kept.concat());
     }

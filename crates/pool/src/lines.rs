@@ -5,23 +5,6 @@ use std::io::{self, BufRead};
 use netbelt_base::line_reader::{self, LineReader};
 use netbelt_wire::defaults::MAX_JOB_BYTES;
 
-/// The byte that terminates each job.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Separator {
-    /// A newline. A carriage return before the newline remains part of the job.
-    Newline,
-    Nul,
-}
-
-impl Separator {
-    pub const fn byte(self) -> u8 {
-        match self {
-            Self::Newline => b'\n',
-            Self::Nul => 0,
-        }
-    }
-}
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Line {
     /// A complete line, without its separator.
@@ -40,11 +23,7 @@ const PREFIX_BYTES: usize = 64;
 pub struct Lines<R>(LineReader<R>);
 
 impl<R: BufRead> Lines<R> {
-    pub const fn new(from: R, separator: Separator) -> Self {
-        Self::ending_with(from, separator.byte())
-    }
-
-    pub(super) const fn ending_with(from: R, terminator: u8) -> Self {
+    pub(super) const fn new(from: R, terminator: u8) -> Self {
         Self(LineReader::ending_with(from, MAX_JOB_BYTES, terminator))
     }
 }
@@ -68,17 +47,17 @@ mod tests {
 
     use super::*;
 
-    fn read(bytes: &[u8], separator: Separator, buffer: usize) -> Vec<Line> {
+    fn read(bytes: &[u8], separator: u8, buffer: usize) -> Vec<Line> {
         Lines::new(BufReader::with_capacity(buffer, bytes), separator).map(|line| line.unwrap()).collect()
     }
 
     #[test]
     fn reader_keeps_empty_and_unterminated_lines() {
         let whole = |text: &str| Line::Whole(text.into());
-        assert_eq!(read(b"a\n\nb\r\nc", Separator::Newline, 2), ["a", "", "b\r", "c"].map(whole));
-        assert_eq!(read(b"a\n", Separator::Newline, 8), [whole("a")]);
-        assert_eq!(read(b"", Separator::Newline, 8), []);
-        assert_eq!(read(b"a\nb\0\0c\0", Separator::Nul, 3), ["a\nb", "", "c"].map(whole));
+        assert_eq!(read(b"a\n\nb\r\nc", b'\n', 2), ["a", "", "b\r", "c"].map(whole));
+        assert_eq!(read(b"a\n", b'\n', 8), [whole("a")]);
+        assert_eq!(read(b"", b'\n', 8), []);
+        assert_eq!(read(b"a\nb\0\0c\0", 0, 3), ["a\nb", "", "c"].map(whole));
     }
 
     #[test]
@@ -87,7 +66,7 @@ mod tests {
         input.push(b'\n');
         input.extend(vec![b'y'; MAX_JOB_BYTES + 1]);
         input.extend(b"\nz");
-        let lines = read(&input, Separator::Newline, 1 << 16);
+        let lines = read(&input, b'\n', 1 << 16);
         assert_eq!(lines.len(), 3);
         assert_eq!(lines[0], Line::Whole(vec![b'x'; MAX_JOB_BYTES]));
         assert_eq!(lines[1], Line::TooLong(vec![b'y'; PREFIX_BYTES]));
@@ -103,16 +82,16 @@ mod tests {
                 Ok(into.len())
             }
         }
-        let mut lines = Lines::new(BufReader::new(Endless), Separator::Newline);
+        let mut lines = Lines::new(BufReader::new(Endless), b'\n');
         assert!(matches!(lines.next(), Some(Ok(Line::TooLong(_)))));
     }
 
     proptest! {
         #[test]
         fn line_splitting_does_not_depend_on_buffer_size(bytes in "[ab\n\0]{0,40}", buffer in 1_usize..9) {
-            for separator in [Separator::Newline, Separator::Nul] {
+            for separator in [b'\n', 0] {
                 let mut wanted: Vec<_> =
-                    bytes.as_bytes().split(|b| *b == separator.byte()).map(|line| Line::Whole(line.into())).collect();
+                    bytes.as_bytes().split(|b| *b == separator).map(|line| Line::Whole(line.into())).collect();
                 if wanted.last() == Some(&Line::Whole(Vec::new())) {
                     wanted.pop();
                 }

@@ -80,7 +80,7 @@ impl Rows {
         Self {
             is_text,
             skips_blank: is_text && dialect.format.skips_blank,
-            ..Self::of_lines(Lines::ending_with(from, dialect.terminator), dialect)
+            ..Self::of_lines(Lines::new(from, dialect.terminator), dialect)
         }
     }
 

@@ -173,9 +173,9 @@ fn json_of(addr: &str, status: &Result<Status, Error>) -> Value {
         Ok(status) => status.json.clone(),
         Err(error) => json!({
             "nodeId": null, "addr": addr, "state": UNREACHABLE, "health": error.to_string(), "term": null, "leaderId": null,
+            "role": UNREACHABLE,
         }),
     };
-    json["role"] = json!(status.as_ref().map_or(UNREACHABLE, |status| &status.role)); // older nodes lack it
     json["addr"] = json!(addr);
     json
 }

@@ -150,12 +150,7 @@ async fn check_other_members(
                  raft-ctl members remove ID, then raft-node --id ID --join {addr} with an empty --data-dir (netbelt etcd: --initial-cluster-state=existing)"
             )));
         }
-        // Older netbelt versions do not report `lastTerm`.
-        let is_ahead = match status.last_entry() {
-            Some(entry) => entry > (last.term.0, last.index.0),
-            None => status.commit_index > Some(last.index.0),
-        };
-        if is_ahead {
+        if status.last_entry() > Some((last.term.0, last.index.0)) {
             return Err(rejection(format!(
                 "{name} at {addr} has newer data: its last entry is {} of term {}, and that of {id} is {} of term {}. Force the new \
                  cluster from the directory of {name}, or stop {name} if you want to continue without these entries",

@@ -51,7 +51,7 @@ pub(super) fn runs(dir: &Path, output: &Output) -> Result<(), Failure> {
         rows.sort_by_key(|row| row.run.time);
     }
     if rows.is_empty() {
-        tracing::info!("no run has reached its end with 0.5.0 or later on both sides: sync-peer log lists the changes");
+        tracing::info!("no run is recorded: sync-peer log lists the changes");
     }
     let json = |Row { run, with, is_kept }: &Row| {
         json!({

@@ -10,6 +10,7 @@ mod grammar;
 mod host_names;
 mod install;
 mod old_kernel;
+mod old_peers;
 mod orphans;
 mod portable;
 mod probes;

@@ -94,7 +94,7 @@ fn skip_stays_long_if_no_status_arrives() {
 }
 
 #[test]
-fn restore_by_older_raft_ctl_ends_the_history() {
+fn restore_without_a_skip_ends_the_history() {
     let (node, _dir) = alone();
     write(&node);
     let plan = Plan { scope: Scope::Permanent, memory: 0, ranks: 0, skip_to: None };

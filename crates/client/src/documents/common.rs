@@ -54,7 +54,7 @@ pub struct TimedStatus<S> {
     pub last_fsync_us: Option<u64>,
 }
 
-/// A node and its leader. raft-node has these fields in another order, and before 0.5.0 only `state` for `role`.
+/// A node and its leader. raft-node has these fields in another order.
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Standing {

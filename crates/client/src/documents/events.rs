@@ -36,7 +36,7 @@ pub struct RoleEvent {
     pub term: Option<u64>,
     pub leader: Option<Name>,
     pub reason: Option<String>,
-    /// The leader again, under its name in the status. Nodes before 0.5.0 do not send it.
+    /// The leader again, under its name in the status.
     #[serde(rename = "leaderId")]
     pub leader_id: Option<Name>,
 }

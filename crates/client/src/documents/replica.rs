@@ -37,7 +37,7 @@ pub struct ReplicaStatus {
     pub netbelt: String,
     /// The version of the peer protocol.
     pub protocol: u32,
-    /// Always true. An older node lacks this field, and cannot follow a log that skips versions.
+    /// Always true. `restore` of 0.7.0 requires it.
     pub skips_versions: bool,
     pub rule: String,
     pub sticky: bool,

@@ -15,11 +15,11 @@ fn addr(number: u64) -> String {
     format!("127.0.0.1:700{number}")
 }
 
-/// Returns the status of a raft-node of the first release, in a cluster of three.
+/// Returns the status of a raft-node in a cluster of three.
 fn raft(number: u64, term: u64, leader: Option<u64>) -> Value {
     let member = |number| json!({ "id": format!("n{number}"), "addr": addr(number), "voter": true });
     json!({
-        "nodeId": format!("n{number}"), "state": if leader == Some(number) { "leader" } else { "follower" }, "term": term,
+        "nodeId": format!("n{number}"), "role": if leader == Some(number) { "leader" } else { "follower" }, "term": term,
         "leaderId": leader.map(|leader| format!("n{leader}")), "commitIndex": 10, "members": ([1, 2, 3].map(member)),
     })
 }

@@ -171,7 +171,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
         count: options.count.map(|count| count as u64),
         ..options.faults.extras()
     };
-    let server = Server::with_extras(how, extras, on_event);
+    let server = Server::new(how, extras, on_event);
     let mut serving = tokio::spawn(server.clone().serve(listener, threads, stop.clone()));
     ready::announce(output, "tcp-echo", None::<&str>, addr, options.ready_file.as_deref())?;
 

@@ -116,7 +116,7 @@ impl Load {
 }
 
 async fn open(client: &Client, node: &str) -> Result<Connection, ClientError> {
-    Connection::open_with(node, client.server, client.timeout, client.keyring.as_deref()).await
+    Connection::open(node, client.server, client.timeout, client.keyring.as_deref()).await
 }
 
 struct BenchClient {

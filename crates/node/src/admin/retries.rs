@@ -54,7 +54,6 @@ pub(super) async fn send(
         let addr = &client.nodes()[*node % client.nodes().len()];
         let error = match client.ask(addr, request, client.timeout).await {
             Ok(response) if !matches!(response.status.as_u16(), 408 | 503 | 504) => return Ok(response),
-            Ok(response) if response.json()["code"] == "old_member" => return Ok(response),
             Ok(response) => Error::of(&response, str::to_owned),
             Err(Error::Connection(error)) if is_write => Error::of_write(error),
             Err(error) => error,

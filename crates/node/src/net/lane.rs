@@ -28,7 +28,7 @@ const MAX_STALL: Duration = Duration::from_secs(20);
 pub(crate) enum LaneKind {
     /// All messages, in order.
     Main,
-    /// Pulses and small messages that must not wait behind large ones. Older releases do not have this lane.
+    /// Pulses and small messages that must not wait behind large ones.
     Urgent,
 }
 

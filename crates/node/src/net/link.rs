@@ -65,7 +65,6 @@ pub(crate) struct Connection {
     pub(crate) session: Session,
     /// The time that the peer took to respond to the upgrade.
     pub(crate) round_trip: Duration,
-    pub(crate) has_urgent_lane: bool,
 }
 
 impl Outbox {
@@ -160,11 +159,10 @@ where
     F: Future<Output = Result<Option<(TcpStream, Session)>, E>>,
     E: std::fmt::Display,
 {
-    let only_lane =
-        |(stream, session)| Connection { stream, session, round_trip: Duration::ZERO, has_urgent_lane: false };
-    let connect = |_| {
-        let connecting = connect();
-        async move { connecting.await.map(|connection| connection.map(only_lane)) }
+    let only_lane = |(stream, session)| Connection { stream, session, round_trip: Duration::ZERO };
+    let connect = async |lane| match lane {
+        LaneKind::Main => connect().await.map(|connection| connection.map(only_lane)),
+        LaneKind::Urgent => std::future::pending().await,
     };
     keep_lanes_up(name, outbox, connect, || ()).await;
 }
@@ -182,13 +180,13 @@ where
     loop {
         let connection = connect(LaneKind::Main).await.map_err(|error| error.to_string());
         match connection {
-            Ok(Some(Connection { stream, session, round_trip, has_urgent_lane })) => {
+            Ok(Some(Connection { stream, session, round_trip })) => {
                 let failed = outbox.main.connect(stream, session);
                 outbox.on_round_trip(round_trip);
                 on_up();
                 let (error, was_stable) = tokio::select! {
                     ended = run_connection(name, failed, &mut last_warning) => ended,
-                    never = keep_urgent_lane_up(name, outbox, &connect), if has_urgent_lane => match never {},
+                    never = keep_urgent_lane_up(name, outbox, &connect) => match never {},
                 };
                 outbox.restart_grace();
                 if was_stable {
@@ -219,8 +217,7 @@ where
     let mut backoff = Backoff::new(RECONNECT);
     loop {
         let connection = connect(LaneKind::Urgent).await.ok().flatten();
-        // The peer may have been replaced by an older release, which would take the connection for the main lane.
-        if let Some(Connection { stream, session, round_trip, has_urgent_lane: true }) = connection {
+        if let Some(Connection { stream, session, round_trip }) = connection {
             let failed = outbox.urgent.connect(stream, session);
             outbox.on_round_trip(round_trip);
             let error = failed.await;

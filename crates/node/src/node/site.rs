@@ -114,7 +114,7 @@ impl Site {
     pub(super) fn open_data_dir(&self, protocol: u32, members: &BTreeMap<String, String>) -> Result<DataDir, Error> {
         let (tool, id, incarnation) = (self.program, self.id.as_str(), RandomId(entropy()?));
         let claim = Claim { tool, protocol, id, incarnation, members, moved: self.moved };
-        let dir = DataDir::open_with(&self.data_dir, &claim, self.is_etcd)?;
+        let dir = DataDir::open(&self.data_dir, &claim, self.is_etcd)?;
         dir.check_log()?;
         Ok(dir)
     }
@@ -162,7 +162,7 @@ impl Site {
         let held = (tasks.ended.clone().drop_guard(), self.stop.clone().drop_guard());
         async move {
             let _held = held;
-            node::run_with(driver, server, self.stop, tasks.freeze, on_stop, halt).await?;
+            node::run(driver, server, self.stop, tasks.freeze, on_stop, halt).await?;
             tasks.error.lock().unwrap_or_else(PoisonError::into_inner).take().map_or(Ok(()), Err)
         }
     }

@@ -26,8 +26,7 @@ pub enum Extent {
 
 #[derive(Debug)]
 pub struct TreeWatch {
-    /// The lock makes this type `UnwindSafe` on all systems.
-    watcher: Mutex<RecommendedWatcher>,
+    watcher: RecommendedWatcher,
     pending: Arc<Mutex<Pending>>,
     bell: Arc<Bell>,
 }
@@ -62,7 +61,7 @@ impl TreeWatch {
         let config = Config::default().with_follow_symlinks(false).with_event_kinds(EventKindMask::CORE);
         let mut watcher = RecommendedWatcher::new(on_event, config).map_err(io::Error::other)?;
         watcher.watch(&root, RecursiveMode::Recursive).map_err(io::Error::other)?;
-        Ok(Self { watcher: Mutex::new(watcher), pending, bell })
+        Ok(Self { watcher, pending, bell })
     }
 
     /// Returns the changes since the last call. Fails if the system has no watch left.
@@ -70,7 +69,7 @@ impl TreeWatch {
         self.bell.reset();
         let Pending { paths, failure } = std::mem::take(&mut *lock(&self.pending));
         // On Linux, notify's thread reports a new directory before it watches it. It answers this call afterwards.
-        lock(&self.watcher).watched_paths().map_err(io::Error::other)?;
+        self.watcher.watched_paths().map_err(io::Error::other)?;
         failure.map_or(Ok(paths), |error| Err(io::Error::other(error)))
     }
 }

@@ -1,4 +1,4 @@
-//! A datagram and its addresses. netbelt-udp re-exports the public types, so they are released.
+//! A datagram and its addresses.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;

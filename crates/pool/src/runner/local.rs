@@ -65,7 +65,7 @@ impl Local {
         let (since, mut backoff, mut turn) = (Instant::now(), Backoff::new(START_PAUSE), None);
         let (at, started) = loop {
             let (at, mark) = (now(), format!("{}-{}", self.mark, self.commands.fetch_add(1, Ordering::Relaxed)));
-            let error = match process::start_with(command, mark, extras, streams, limits, &self.groups) {
+            let error = match process::start(command, mark, extras, streams, limits, &self.groups) {
                 Err(error) if error.is_shortage() => error,
                 started => break (at, started),
             };

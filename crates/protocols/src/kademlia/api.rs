@@ -36,8 +36,6 @@ pub enum Command {
         /// After this timeout, the request ends with the responses received so far.
         timeout: Duration,
     },
-    /// Cancels a request. No result is reported.
-    Cancel(RequestId),
 }
 
 /// The kind of search and its target.

@@ -12,7 +12,6 @@ use super::leases::{Lease, LeaseId, SavedLease};
 use super::record::{Item, Record};
 use super::request::{LeaseInfo, OpResult, Rejection, Reply, Request};
 use super::staging::{Part, Plan, Restore, Scope, Staged, Staging, Summary};
-use super::store::Page;
 use super::txn::{Compare, Delete, Get, Lifetime, MAX_OPERATIONS, Op, Order, Put, Relation, Span, Target, Txn};
 use crate::wire::{WireError, at_end, put_sized, take_bool, take_sized};
 
@@ -182,7 +181,6 @@ structs! {
     Versioned { value, version }
     Record { current, created, writes, lease }
     Item { key, record }
-    Page { items, more }
     Lease { ttl, end, ends_with_keys }
     SavedLease { id, ttl, remaining, ends_with_keys }
     Plan { scope, memory, ranks, skip_to }
@@ -210,7 +208,7 @@ enums! {
     Order { 0 Key, 1 Version, 2 Created, 3 Writes, 4 Value }
     Reply {
         0 Txn { version, succeeded, results }, 1 Leases { version, leases }, 2 Done { version }, 3 Rejected { version, oldest, why },
-        4 Record(record), 5 Page(page), 6 Restored { version, summary }; Outcome, Skipped
+        4 Record(record), 6 Restored { version, summary }; Outcome, Skipped
     }
     OpResult {
         0 Put { version, lease, items, more }, 1 Delete { version, deleted, items, more }, 2 Get { version, count, items, more },

@@ -21,8 +21,7 @@ impl Reply {
             | Self::Done { .. }
             | Self::Restored { .. }
             | Self::Rejected { .. }
-            | Self::Record(_)
-            | Self::Page(_) => {
+            | Self::Record(_) => {
                 let mut value = BytesMut::with_capacity(self.size());
                 self.put(&mut value);
                 Outcome::ConditionFailed { current: Some(Versioned { value: value.freeze(), version: 0 }) }

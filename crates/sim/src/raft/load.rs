@@ -15,7 +15,6 @@ pub(super) type Command<L> = <Node<L> as Protocol>::Command;
 
 /// The clients of a simulated cluster, and the checks of what they have seen. Each `String` error describes a violated property.
 pub trait Load: Default + 'static {
-    /// A `Replicated`, or the adapter that the released scenario has.
     type Node: Observable<Peer = NodeId, Record = Record, Event: Into<Event<Self::Reply>>>;
     type Reply;
 

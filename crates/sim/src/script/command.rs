@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::live::Live;
 use super::nodes::{Alarm, Field, Scripted};
 use super::words::{Link, MOST_NODES, Words};
 use netbelt_protocols::protocol::Protocol;
@@ -52,6 +53,7 @@ pub enum Command<S: Scripted> {
     Pending,
     /// Checks that fields of a node have the given values.
     Expect(usize, Vec<(Field, String)>),
+    Live(Live),
     /// A protocol-specific command.
     Own(S::Own),
 }
@@ -83,6 +85,7 @@ impl<S: Scripted> Command<S> {
             "state" => Self::State(words.optional(Words::node)?),
             "pending" => Self::Pending,
             "expect" => Self::Expect(words.node()?, expectations::<S>(&mut words)?),
+            _ if let Some(live) = Live::parse(name, &mut words)? => Self::Live(live),
             _ => Self::Own(S::command(name, &mut words)?.ok_or_else(|| no_command::<S>(name))?),
         };
         words.end()?;
@@ -228,7 +231,6 @@ fn expectations<S: Scripted>(words: &mut Words<'_>) -> Result<Vec<(Field, String
 mod tests {
     use super::*;
     use crate::raft::script::RaftScript;
-    use crate::script::live::Live;
 
     type Line = Command<RaftScript>;
 
@@ -261,9 +263,6 @@ mod tests {
                     .replace("[N]", "2")
                     .replace('N', "1");
                 let line = line.replace(['[', ']'], "");
-                if matches!(Live::parse::<RaftScript>(&line), Ok(Some(_))) {
-                    continue;
-                }
                 let read = Line::parse(&line);
                 assert!(matches!(read, Ok(Some(_))), "{line}: {:?}", read.err());
             }

@@ -1,11 +1,10 @@
-//! The commands with which time flows and messages travel. They have their own type, because the released `Command` cannot grow.
+//! The commands with which time flows and messages travel.
 
 use std::time::Duration;
 
 use serde_json::json;
 
 use super::answer::{Answer, Unmet};
-use super::command::{split, usage};
 use super::network::{Cargo, Sent};
 use super::nodes::{Nodes, Scripted};
 use super::words::{Link, Words};
@@ -16,7 +15,7 @@ use netbelt_protocols::protocol::{Protocol, Time};
 /// Maximum number of messages that wait for a paused node during `pass`. Older ones are lost.
 const MAX_WAITING: usize = 32;
 
-pub(super) enum Live {
+pub enum Live {
     Pass(Duration),
     Next(usize),
     Lose(u64),
@@ -27,22 +26,19 @@ pub(super) enum Live {
 }
 
 impl Live {
-    /// Returns `None` if the line has none of these commands.
-    pub(super) fn parse<S: Scripted>(line: &str) -> Result<Option<Self>, String> {
-        let Some((name, rest)) = split(line) else { return Ok(None) };
-        let mut words = Words::new(usage::<S>(name), rest);
+    /// Returns `None` if `name` is none of these commands.
+    pub(super) fn parse(name: &str, words: &mut Words<'_>) -> Result<Option<Self>, String> {
         let id = |words: &mut Words<'_>| words.count("the id of a message").map(|id| id as u64);
         let command = match name {
             "pass" => Self::Pass(words.milliseconds()?),
             "next" => Self::Next(words.count("a number of messages from 1")?),
-            "lose" => Self::Lose(id(&mut words)?),
-            "delay" => Self::Delay(id(&mut words)?, words.milliseconds()?),
+            "lose" => Self::Lose(id(words)?),
+            "delay" => Self::Delay(id(words)?, words.milliseconds()?),
             "pause" => Self::Pause(words.node()?),
             "resume" => Self::Resume(words.node()?),
             "hash" => Self::Hash(words.optional(Words::word)?.map(str::to_owned)),
             _ => return Ok(None),
         };
-        words.end()?;
         Ok(Some(command))
     }
 
@@ -56,9 +52,8 @@ fn arrival<S: Scripted>(sent: &Sent<S::Machine>) -> Time {
 }
 
 impl<S: Scripted> Nodes<S> {
-    /// Executes a command and checks the invariants.
     pub(super) fn obey(&mut self, command: &Live) -> Result<Answer, String> {
-        let answer = match *command {
+        Ok(match *command {
             Live::Pass(time) => return self.pass(time),
             Live::Next(count) => Answer::Moved(self.deliver(None, None, count)?),
             Live::Lose(id) => {
@@ -74,8 +69,7 @@ impl<S: Scripted> Nodes<S> {
                 Answer::Unmet(vec![Unmet { field: "trace_hash", expected: expected.clone(), found: self.hash() }])
             }
             Live::Hash(_) => Answer::Told(facts([("trace_hash", json!(self.hash()))])),
-        };
-        S::check(self).map(|()| answer)
+        })
     }
 
     /// Lets time pass. Two calls cause the same events and checks as one call with the sum of their times.

@@ -27,8 +27,10 @@ impl<S: Scripted> Script<S> {
     /// Executes one command and then checks the invariants.
     pub fn run(&mut self, line: usize, text: &str, command: &Command<S>) -> Result<Answer, Violation> {
         // Commands that only display or check state do not advance the trace's step counter.
-        let only_looks = matches!(command, Command::State(_) | Command::Pending | Command::Expect(..))
-            || matches!(command, Command::Own(own) if S::only_looks(own));
+        let only_looks = matches!(
+            command,
+            Command::State(_) | Command::Pending | Command::Expect(..) | Command::Live(Live::Hash(_))
+        ) || matches!(command, Command::Own(own) if S::only_looks(own));
         if !only_looks {
             self.nodes.recorder.trace.next_step();
         }
@@ -36,18 +38,6 @@ impl<S: Scripted> Script<S> {
         catch_panic(|| self.execute(command))
             .and_then(|answer| S::check(&self.nodes).map(|()| answer))
             .map_err(Violation)
-    }
-
-    /// Like [`run`](Self::run), for the commands that [`Command`] lacks.
-    pub(super) fn run_live(&mut self, line: usize, text: &str, command: &Live) -> Result<Answer, Violation> {
-        if !matches!(command, Live::Hash(_)) {
-            self.nodes.recorder.trace.next_step();
-        }
-        self.nodes.recorder.record(|| What::Line { number: line, text: text.to_owned() });
-        match self.check_exist(command.node().as_slice()) {
-            Ok(()) => catch_panic(|| self.nodes.obey(command)).map_err(Violation),
-            Err(mistake) => Ok(Answer::Refused(Refusal::Mistake(mistake))),
-        }
     }
 
     /// Returns an independent copy.
@@ -102,6 +92,7 @@ impl<S: Scripted> Script<S> {
         let is_meant = |kind: Option<&'static str>| move |sent: &Sent<S::Machine>| is_of_kind::<S>(sent, kind);
         let moved = |count| Ok(Answer::Moved(count));
         match *command {
+            Command::Live(ref live) => return self.nodes.obey(live),
             Command::Nodes { count, ref settings } => {
                 let of = |of: Option<usize>| settings.iter().filter(move |(node, _)| *node == of).map(|(_, what)| what);
                 of(None).for_each(|setting| S::set(&mut self.nodes.settings, setting));
@@ -189,6 +180,7 @@ impl<S: Scripted> Script<S> {
             | Command::Reorder(link)
             | Command::Cut(link)
             | Command::Join(link) => vec![link.from, link.to],
+            Command::Live(ref live) => Vec::from_iter(live.node()),
             Command::Own(ref own) => S::names(own),
             Command::Elapse(_, None)
             | Command::DeliverAll

@@ -40,7 +40,7 @@ pub(super) fn events_in(changes: &Changes, after: u64) -> Option<Vec<Event>> {
 
 /// Returns the version after which a real history is complete.
 pub(super) fn base_of(changes: &Changes) -> u64 {
-    changes.after(0).err().map_or(0, |gone| gone.oldest - 1)
+    changes.steps_after(0).err().map_or(0, |gone| gone.oldest - 1)
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -116,12 +116,9 @@ impl Model {
             }
             Reply::Leases { leases, .. } => self.describe(leases.iter().map(|lease| &lease.id), false),
             Reply::Rejected { why, .. } => self.reject(why, self.base),
-            Reply::Done { .. }
-            | Reply::Restored { .. }
-            | Reply::Record(_)
-            | Reply::Page(_)
-            | Reply::Outcome(_)
-            | Reply::Skipped => first,
+            Reply::Done { .. } | Reply::Restored { .. } | Reply::Record(_) | Reply::Outcome(_) | Reply::Skipped => {
+                first
+            }
         }
     }
 

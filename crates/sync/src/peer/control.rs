@@ -46,7 +46,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(2);
 const NAME_PREFIX: &str = "sync-peer-";
 const ROOT: u32 = 0;
-/// After this line, the socket carries the connection of a peer. Earlier releases close it.
+/// After this line, the socket carries the connection of a peer.
 const TUNNEL: &str = r#"{"ask":"tunnel"}"#;
 
 /// The content of `.sync/control.json`.
@@ -277,9 +277,10 @@ pub async fn status(home: &Home) -> Option<SyncStatus> {
 
 /// Returns the status of the running process. A peer is in sync only if it has scanned its unwatched directories during this call.
 pub async fn verified_status(home: &Home) -> Result<Option<Response<SyncStatus>>, Error> {
-    // Earlier releases reject the request.
-    let Some(Ok(asked)) = send_quick::<Vec<String>>(home, &Request::Verify).await? else {
-        return send_quick(home, &Request::Status).await;
+    let asked = match send_quick::<Vec<String>>(home, &Request::Verify).await? {
+        Some(Ok(asked)) => asked,
+        Some(Err(why)) => return Ok(Some(Err(why))),
+        None => return Ok(None),
     };
     if !asked.is_empty() {
         // After the time limit, the status shows the peers that have not answered as not in sync.

@@ -16,7 +16,7 @@ use crate::folder::{Disk, IgnoreRules};
 use crate::merge::{ContentId, Entry, Event, EventId, History, Moment, RelPath, WallTime};
 use crate::sync::{EarlierChanges, Engine, Keep, Notice};
 
-/// A request that a command sends to the running `sync-peer` over the control socket. That process may be an older release.
+/// A request that a command sends to the running `sync-peer` over the control socket. That process may be of the previous release.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub enum Request {

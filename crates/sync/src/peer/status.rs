@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)] // earlier releases send fewer fields
+#[serde(default)]
 pub struct SyncStatus {
     /// For each connected peer, whether it has the same files on its disk.
     pub peers: BTreeMap<String, bool>,
@@ -31,7 +31,7 @@ pub struct SyncStatus {
     pub caught_up: BTreeSet<String>,
     /// Those of `lacking` that are stuck with the changes from before that call, although this directory may not be `settled`.
     pub stuck: BTreeSet<String>,
-    /// False before 0.5.0.
+    /// Always true. An agent rejects a process that lacks it.
     pub records_runs: bool,
 }
 

@@ -140,7 +140,7 @@ impl Worker {
             let _span = span.enter();
             let started = wall_time();
             let mut freed_last = None;
-            let open = |disk| Engine::open_with(disk, own.key.clone(), life, past, engine::clock(epoch), true);
+            let open = |disk| Engine::open(disk, own.key.clone(), life, past, engine::clock(epoch), true);
             let opened = open(disk).or_else(|error| match (&error, own.disk()) {
                 (LogError::Disk(cause), Ok(disk)) if is_full(cause) && reserve::release(&disk) => open(disk),
                 _ => Err(error),

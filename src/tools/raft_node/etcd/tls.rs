@@ -20,7 +20,7 @@ pub(super) fn suites(settings: &Settings) -> Result<Suites, Failure> {
     };
     let has_tls13 = settings.text(MAX) != "TLS1.2";
     if has_tls13 && settings.text(MAX) != "TLS1.3" {
-        // Release 0.5.0 accepts any value, and a higher version weakens nothing.
+        // A higher version weakens nothing.
         tracing::warn!("ignoring {}, which must be TLS1.2 or TLS1.3", settings.source(MAX));
     }
     // Go also names ChaCha20 without its hash.

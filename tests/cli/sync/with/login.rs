@@ -57,3 +57,16 @@ fn run_that_starts_offline_records_changes_and_connects_later() {
     site.shell("rm offline");
     site.wait_for("host/notes/b");
 }
+
+#[test]
+fn old_agent_and_old_caller_are_rejected() {
+    let site = Site::new();
+    save(site.0.path(), &[("notes/a", "1")]);
+    site.set_ssh(r#"[ "$1" = -G ] && exit; echo '{"sync_peer":1,"version":"0.6.0"}'; cat >/dev/null"#);
+    site.once("notes", "web:notes").expect(5).expect_stderr(&["is version 0.6.0", "add --bring"]);
+
+    // A caller of 0.5.0 sends no identity.
+    site.set_ssh(&format!(r#"sed -u 's/,"identity":\(null\|{{[^}}]*}}\)//' | ({SSH})"#));
+    let result = site.once("notes", "web:notes");
+    assert!(result.stderr.contains("older than 0.7.0, upgrade it") && !site.path("host/notes").exists(), "{result:?}");
+}

@@ -207,7 +207,7 @@ const fn delete(key: Bytes) -> Op {
 
 #[cfg(test)]
 mod tests {
-    use netbelt_protocols::kv::changes::{Change, Changes};
+    use netbelt_protocols::kv::changes::Changes;
 
     use super::*;
 
@@ -215,7 +215,7 @@ mod tests {
     fn observer_reads_the_queue_instead_of_a_large_version() {
         let mut changes = Changes::default();
         for (version, key, count) in [(1, "other", 2 * MAX_SEARCHED_STEPS), (2, "other", 1), (3, "a/1f", 1)] {
-            (0..count).for_each(|_| changes.push(Change { version, key: key.into(), value: None }));
+            (0..count).for_each(|_| changes.push_step(version, key.as_bytes(), None, None, 0));
         }
         let found = [0, 1, 3].map(|seen| first_to_read(b"a", changes.steps_after(seen).unwrap()));
         assert_eq!(found, [Some(1), Some(3), None]);

@@ -7,19 +7,17 @@
 //! netbelt-state: begun          "begun" if the sender has data, or "new" if it has none yet, see founding
 //! netbelt-knows: 70.. 17        the receiver's data directory id and latest boot number, if the sender has stored them
 //! netbelt-start: 9 d4..         the number and id of the sender's last boot that the receiver saw, if that is an older boot
-//! netbelt-applies: 4            the newest data format whose log the sender can apply, see http::raft::switch
+//! netbelt-applies: 4            the newest data format whose log the sender can apply, which 0.7.0 requires
 //! netbelt-clients: db1:2379     the dialler's address for clients, if the operator has given one
 //! netbelt-urls: http://db1:2379 the URLs of the dialler's ports for clients, if it has such ports
 //! ```
-//!
-//! Older versions do not send `state`, `knows`, `start`, `applies`, `clients` or `urls`.
 
 use std::str::FromStr;
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 
 use super::upgrade::{Version, parse_header};
-use crate::net::identity::data_dir::{FORMAT, STORE_FORMAT};
+use crate::net::identity::data_dir::STORE_FORMAT;
 use crate::net::identity::known_peers::Hello;
 use crate::net::peer_addrs::is_addr;
 
@@ -71,10 +69,9 @@ pub(crate) fn introduce(hello: &Hello, headers: &mut HeaderMap) {
     headers.insert(STARTS, value(hello.starts.to_string()));
     headers.insert(APPLIES, HeaderValue::from(STORE_FORMAT));
     Version::put_own(headers);
-    let state = hello.has_begun.map(|has_begun| if has_begun { BEGUN } else { NEW }.to_owned());
+    headers.insert(STATE, HeaderValue::from_static(if hello.has_begun { BEGUN } else { NEW }));
     let optional = [
         (CLUSTER, hello.cluster.map(|cluster| cluster.to_string())),
-        (STATE, state),
         (KNOWS, hello.knows.map(|known| known.to_string())),
         (START, hello.proof.map(|start| start.to_string())),
     ];
@@ -83,22 +80,16 @@ pub(crate) fn introduce(hello: &Hello, headers: &mut HeaderMap) {
     }
 }
 
-/// Returns the newest data format whose log the sender of `headers` can apply.
-pub(crate) fn applied_format(headers: &HeaderMap) -> u32 {
-    parse_header(headers, &HeaderName::from_static(APPLIES)).unwrap_or(FORMAT)
-}
-
 /// Parses a peer's identity. Returns `None` if a required header is missing or any header is invalid.
 pub(crate) fn hello_in(headers: &HeaderMap) -> Option<Hello> {
     /// Returns `Some(None)` if the header is absent, and `None` if it is invalid.
     fn optional<T: FromStr>(headers: &HeaderMap, name: &HeaderName) -> Option<Option<T>> {
         if headers.contains_key(name) { parse_header(headers, name).map(Some) } else { Some(None) }
     }
-    let has_begun = match headers.get(STATE).map(HeaderValue::as_bytes) {
-        None => None,
-        Some(state) if state == BEGUN.as_bytes() => Some(true),
-        Some(state) if state == NEW.as_bytes() => Some(false),
-        Some(_) => return None,
+    let has_begun = match headers.get(STATE)?.to_str().ok()? {
+        BEGUN => true,
+        NEW => false,
+        _ => return None,
     };
     Some(Hello {
         cluster: optional(headers, &CLUSTER)?,

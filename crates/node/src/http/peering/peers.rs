@@ -29,6 +29,7 @@ use netbelt_protocols::wire::Wire;
 
 const LANE: HeaderName = HeaderName::from_static("netbelt-lane");
 const URGENT: &str = "urgent";
+/// 0.7.0 opens the urgent lane only if the response has this header.
 const LANES: HeaderName = HeaderName::from_static("netbelt-lanes");
 
 /// The protocol-specific steps of one attempt to dial a peer. The default methods add no headers and do not verify the peer's identity.
@@ -78,7 +79,7 @@ pub(crate) async fn dial(
                 headers.insert(LANE, HeaderValue::from_static(URGENT));
             }
         };
-        let Answered { response, advertised, connected_in, took } =
+        let Answered { response, advertised, took } =
             upgrade::send_request(addr, protocol, from, Some(to), introduce).await?;
         let status = response.status();
         if let Some(own) = advertised
@@ -88,11 +89,8 @@ pub(crate) async fn dial(
         }
         return match call.judge(status, response.headers()) {
             Verdict::Accept => {
-                let has_urgent_lane = response.headers().contains_key(LANES);
-                // No pulses will correct the measurement of an older peer.
-                let round_trip = if has_urgent_lane { took } else { took.min(connected_in) };
                 let (stream, session) = upgrade::into_stream(addr, response).await?;
-                Ok(Some(Connection { stream, session: session.tied_to(from.2), round_trip, has_urgent_lane }))
+                Ok(Some(Connection { stream, session: session.tied_to(from.2), round_trip: took }))
             }
             Verdict::Skip => Ok(None),
             Verdict::RejectedByPeer => Err(upgrade::read_rejection(addr, response).await),

@@ -13,7 +13,7 @@ use super::dialler::QUESTION;
 use super::figures::Served;
 use super::node::RaftApi;
 use super::peers::FORWARDED;
-use crate::http::peering::hello::{APPLIES, ClientAddrs, applied_format, hello_in, introduce};
+use crate::http::peering::hello::{ClientAddrs, hello_in, introduce};
 use crate::http::peering::peers;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::upgrade::{self, Admission, parse_header};
@@ -37,13 +37,12 @@ pub(super) async fn answer(node: &RaftApi<impl Served>, request: Request<Incomin
     if is_for_this {
         check_for_copy(node, from, headers).await?;
     }
-    let (format, client_addrs) = (applied_format(headers), ClientAddrs::in_headers(headers));
+    let client_addrs = ClientAddrs::in_headers(headers);
     let (is_main, dialled) = (!peers::is_urgent(headers), parse_header::<String>(headers, &HOST));
     let mut reply = accept(request);
     members.beginning().introduce(reply.headers_mut());
-    // A founder may have received its peers' calls without having dialled them, and can lead at once.
-    if !reply.status().is_client_error() && reply.headers().contains_key(APPLIES) {
-        members.record_format(from, format);
+    // A founder may have received its peers' calls without having dialled them.
+    if !reply.status().is_client_error() && hello_in(reply.headers()).is_some() {
         members.known_peers().set_client_urls(from.as_str(), &client_addrs.urls);
         members.record_client_addrs(from, client_addrs);
     }

@@ -11,7 +11,7 @@ use crate::net::setting_names::SettingNames;
 
 const HEADER: HeaderName = HeaderName::from_static("netbelt-backup");
 
-/// A hash of the backup with which a log begins, and of the first members' names. `None` without a backup, and for an older netbelt.
+/// A hash of the backup with which a log begins, and of the first members' names. `None` without a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Beginning(pub(super) Option<RandomId>);
 

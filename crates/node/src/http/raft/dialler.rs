@@ -6,7 +6,7 @@ use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use netbelt_protocols::node_id::NodeId;
 
 use super::members_table::Members;
-use crate::http::peering::hello::{hello_in, introduce};
+use crate::http::peering::hello::hello_in;
 use crate::http::upgrade::{self, Admission};
 use crate::net::advertise::ServerAddress;
 use crate::net::identity::boot_history::Boot;
@@ -33,9 +33,6 @@ pub(super) fn introduce_settings(from: &Dialler, headers: &mut HeaderMap) {
 /// Returns the identity of the node `to` at `addr`, without opening a link.
 pub(super) async fn ask(addr: &str, from: &Dialler, to: NodeId) -> Option<Hello> {
     let question = |headers: &mut HeaderMap| {
-        // Releases before 0.6.0 ignore the mark, but they answer a new node with their identity too.
-        introduce(&Hello { has_begun: Some(false), ..from.members.known_peers().hello(to.as_str(), None) }, headers);
-        introduce_settings(from, headers);
         headers.insert(QUESTION, HeaderValue::from(1));
     };
     let dialling = (from.id, &from.place, from.members.keyring.as_deref());

@@ -32,7 +32,7 @@ pub(super) fn set(
         let (body, reservation) = node.memory.body(body).await?;
         let Set { key, value, condition, lifetime } = parse_set_body(&body, condition)?;
         if str::from_utf8(&key).and(str::from_utf8(&value)).is_err() {
-            Box::pin(switch::wait(node, 3, call.timeout)).await?; // an older member would serve other bytes
+            Box::pin(switch::wait(node, 3, call.timeout)).await?; // format 2 has only text
         }
         let write = EncodedRequest::set(key.clone(), value.clone(), lifetime, condition, call.session);
         let write = write.map_err(|why| rejection(why, 0, 0))?;

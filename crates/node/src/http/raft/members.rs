@@ -28,7 +28,6 @@ use super::member_rows::rows;
 use super::node::{RaftApi, is_stale};
 use crate::http::exchange::request::{Parameters, from_json, node_id, percent_decode};
 use crate::http::monitoring::monitor::health_status;
-use crate::http::peering::hello::applied_format;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::net::identity::random_id::{MemberAddr, RandomId};
 use crate::net::peer_addrs::is_addr;
@@ -37,7 +36,7 @@ use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{Change, Configuration, Seat};
 use netbelt_protocols::replicated::{Administration, Ask, RequestError};
 
-/// The header in which a joining node sends the hash of its cluster token. Older releases reject unknown fields in the body.
+/// The header in which a joining node sends the hash of its cluster token.
 pub(crate) const TOKEN: &str = "netbelt-cluster-token";
 
 pub(super) fn handles_path(path: &str) -> bool {
@@ -119,12 +118,6 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
     require_cluster(node).await?;
     // This node's configuration may be stale, so perform a linearizable read first.
     barrier(node, timeout).await?;
-    let format = node.info.members.required_format();
-    if incarnation.is_some() && applied_format(&head.headers) < format {
-        let why =
-            format!("the netbelt on {id} is too old for this cluster, which has data format {format}. Upgrade it");
-        return Err(Refusal::new(StatusCode::CONFLICT, &why));
-    }
     let (info, known) = (node.info.clone(), node.info.members.known_peers());
     let (configuration, cluster, rows) = node
         .machine

@@ -10,14 +10,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderName};
-use tokio::net::TcpStream;
 
 use super::copies;
 use super::dialler::{Dialler, introduce_settings, is_at};
 use super::members_table::Members;
 use crate::http::limits::quota::Quota;
 use crate::http::peering::handshake::{self, Handshake};
-use crate::http::peering::hello::{applied_format, hello_in};
+use crate::http::peering::hello::hello_in;
 use crate::http::peering::peers::{self, Call, Verdict};
 use crate::http::reply::{Reply, error};
 use crate::http::upgrade::{self, Admission, DialError, PeerProtocol, Revoked, Version};
@@ -25,7 +24,6 @@ use crate::net::identity::known_peers::{Hello, PeerRejected};
 use crate::net::lane::LaneKind;
 use crate::net::link::{Connection, Outbox};
 use crate::net::links::Links;
-use crate::net::session::Session;
 use netbelt_protocols::defaults::RECONNECT;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replicated::PROTOCOL;
@@ -35,21 +33,11 @@ pub(super) const FORWARDED: HeaderName = HeaderName::from_static("netbelt-forwar
 /// How often a node checks whether the operator's address works again.
 const RETURN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Connects to the peer with the id `to` at `addr`. In two cases, returns `None` instead of an error: the data directory of either node is
-/// still new, or the peer's identity has changed. This function logs the second case itself.
-///
-/// # Errors
-/// Fails if no node responds, or if the responding node has another id or rejects this node.
-pub async fn dial(addr: &str, from: &Dialler, to: NodeId) -> Result<Option<(TcpStream, Session)>, DialError> {
-    let connection = dial_lane(addr, from, to, LaneKind::Main).await?;
-    Ok(connection.map(|connection| (connection.stream, connection.session)))
-}
-
 /// Keeps the link to the peer `to` at `addr` up.
 pub(crate) async fn keep_up(addr: &str, from: &Dialler, to: NodeId, outbox: &Outbox) {
     let name = format!("{to} at {addr}");
     tokio::select! {
-        () = peers::keep_up(&*from.members, to, &name, outbox, |lane| dial_lane(addr, from, to, lane)) => {}
+        () = peers::keep_up(&*from.members, to, &name, outbox, |lane| dial(addr, from, to, lane)) => {}
         never = search(addr, from, to, outbox) => match never {},
     }
 }
@@ -90,7 +78,9 @@ async fn fallback(addr: &str, from: &Dialler, to: NodeId, outbox: &Outbox) -> Op
     None
 }
 
-async fn dial_lane(addr: &str, from: &Dialler, to: NodeId, lane: LaneKind) -> Result<Option<Connection>, DialError> {
+/// Connects to the peer `to` at `addr`. Returns `None` if the data directory of either node is still new, or if the peer's identity has
+/// changed, which this function logs itself.
+async fn dial(addr: &str, from: &Dialler, to: NodeId, lane: LaneKind) -> Result<Option<Connection>, DialError> {
     let dialled = call(addr, from, to, lane).await;
     if handshake::record_dial(from.members.known_peers(), to, &dialled) { Ok(None) } else { dialled }
 }
@@ -128,7 +118,6 @@ impl Call for RaftCall<'_> {
 
     fn judge(&mut self, status: StatusCode, headers: &HeaderMap) -> Verdict {
         let members = &self.from.members;
-        // Only an older netbelt identifies itself in spite of a conflict.
         if members.check_backup(self.to, headers).is_some() {
             let own = Verdict::Reject("it has not started from the same backup");
             return if status.is_client_error() { Verdict::RejectedByPeer } else { own };
@@ -141,16 +130,8 @@ impl Call for RaftCall<'_> {
             return Verdict::Skip;
         }
         let verdict = self.handshake.judge(status, headers, members.member_addr(self.to).as_ref());
-        // While a cluster is founded, its nodes identify themselves in responses that open no link.
-        let format = applied_format(headers);
-        if matches!(verdict, Verdict::Accept | Verdict::Skip) {
-            members.record_format(self.to, format);
-        }
         if verdict == Verdict::Accept {
             members.record_version(self.to, Version::in_headers(headers));
-            if format < members.required_format() {
-                return Verdict::Reject("its netbelt is too old for the log of this cluster: upgrade it");
-            }
             if let Some(hello) = hello.filter(|_| self.lane == LaneKind::Main) {
                 members.record_reached(self.to, self.addr, hello.starts.latest());
             }

@@ -37,7 +37,7 @@ pub(super) async fn step(node: &StoreApi, request: Request<Incoming>) -> Result<
     })?;
     switch::wait(node, 4, call.timeout).await?;
     if let Restore::Begin { plan, .. } = &mut restore {
-        plan.skip_to.get_or_insert(0); // the history must also end for the raft-ctl of 0.3.0
+        plan.skip_to.get_or_insert(0); // each restore ends the history
         node.latest_version(call.timeout).await?; // this node may not have applied an alarm yet
         let info = node.info.clone();
         let usage = node.machine.inspect(move |machine| info.usage(machine)).await?;

@@ -1,6 +1,6 @@
 //! `POST /version` `{"min":N}` raises the version of the store to at least N, see [`versions`](netbelt_protocols::kv::versions).
 //!
-//! An older netbelt stops at the log entry of such a skip, so the store must have [switched](super::switch).
+//! Format 2 has no log entry for such a skip, so the store must have [switched](super::switch).
 
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};

@@ -227,7 +227,7 @@ impl Joiner {
 
     async fn request(&self) -> Result<Accepted, JoinError> {
         let Dialler { id, place, members } = &self.dialler;
-        let mut client = Client::connect_with(&self.at, self.program, members.keyring.as_deref()).await?;
+        let mut client = Client::connect(&self.at, self.program, members.keyring.as_deref()).await?;
         let (local, remote) = client.ends().ok_or("the connection was closed at once")?;
         let addr = place.toward(local, remote).map_err(|why| why.message(members.known_peers().names()))?;
         let mut body = json!({ "id": id.as_str(), "addr": addr, "incarnation": members.known_peers().incarnation() });

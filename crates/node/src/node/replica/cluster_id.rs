@@ -74,7 +74,7 @@ impl ClusterIdTask {
         found.is_some_and(|id| self.cluster.set_id(id).inspect_err(|error| tracing::debug!("{error}")).is_ok())
     }
 
-    /// Returns the ID for a leader that has none. The peers come first, because older releases chose a random ID.
+    /// Returns the ID for a leader that has none. The peers come first, because a stored ID can be random.
     async fn choose(&self, seen: &Seen) -> Option<RandomId> {
         let mut answers = 0;
         for peer in &seen.alive_peers {

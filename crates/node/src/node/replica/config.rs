@@ -12,7 +12,7 @@ use crate::net::budget::Budget;
 #[derive(Clone, Debug)]
 pub struct Config {
     pub machine: replica::Config,
-    /// Peers do not compare this, so a node with the default `hash_every` matches nodes of older releases.
+    /// Peers do not compare this.
     pub scaling: replica::Scaling,
     /// True if the user has set the election timeout, which then does not follow the network.
     pub has_fixed_timeout: bool,

@@ -66,11 +66,6 @@ impl Message {
         length.0
     }
 
-    /// Removes optional parts of a reply until it fits into one unfragmented datagram. Returns the new size of the message.
-    pub fn fit(&mut self, to: Family) -> usize {
-        self.shrink(to, to.room())
-    }
-
     /// Shrinks a reply to at most `limit` bytes if possible, and returns the new size of the message.
     ///
     /// Removes nodes first, and then peers. The first nodes to go are the farthest ones in the address family that the receiver does not

@@ -255,7 +255,7 @@ proptest! {
     #[test]
     fn oversized_reply_is_trimmed_to_fit_one_datagram(message in message(), to_v6: bool) {
         let (to, mut cut) = (if to_v6 { Family::V6 } else { Family::V4 }, message.clone());
-        let bytes = cut.fit(to);
+        let bytes = cut.shrink(to, to.room());
         prop_assert_eq!(bytes, encoded(&cut).len());
         if message.encoded_len() <= to.room() {
             prop_assert_eq!(&cut, &message, "what fits stays whole");

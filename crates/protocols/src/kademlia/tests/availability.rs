@@ -318,17 +318,24 @@ fn loopback_contacts_stay_on_their_host() {
     assert_eq!(net.get(remote, &item(0)).answered, 1);
     let lists_nodes = |body: &Body| matches!(body, Body::Reply(reply) if !reply.nodes.is_empty());
     assert!(!net.sent.iter().any(|(_, to, message)| *to == remote && lists_nodes(&message.body)));
-    // Other programs and older releases list them.
+    // Other programs list them.
     net.tamper = |_, reply| reply.nodes.push(Contact { id: Id([1; 20]), at: Endpoint::new([127, 0, 0, 1].into(), 1) });
     assert_eq!(net.get(remote, &item(0)).answered, 1);
 }
 
-/// Starts a search by node 1, and cancels it after its first query.
+/// Starts a search by node 1 that ends after its first query.
 fn send_one_query(net: &mut Net, is_lost: bool) {
     let id = RequestId(u64::MAX);
     net.loses_next = is_lost.then_some(at(1));
-    net.command(at(1), Command::Search { id, search: Search::Nodes(item(0).target()), timeout: MINUTE, trace: false });
-    net.command(at(1), Command::Cancel(id));
+    net.command(
+        at(1),
+        Command::Search {
+            id,
+            search: Search::Nodes(item(0).target()),
+            timeout: Duration::from_micros(1),
+            trace: false,
+        },
+    );
 }
 
 #[test]

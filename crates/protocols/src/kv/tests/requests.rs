@@ -11,7 +11,7 @@ use crate::kv::leases::{LeaseId, MAX_ENDS_PER_TICK, MAX_TICK, MAX_TTL};
 use crate::kv::lock::gets;
 use crate::kv::request::{MAX_REPLY_BYTES, Rejection, Reply, Request};
 use crate::kv::txn::{Compare, Delete, Get, Lifetime, MAX_OPERATIONS, Op, Put, Relation, Span, Target, Txn};
-use crate::kv::{Gone, KeyValue, Outcome, Page, SessionId, SessionRequest, State};
+use crate::kv::{Gone, KeyValue, Outcome, SessionId, SessionRequest, State};
 use crate::memory::{HistoryRoom, Limits};
 use crate::replicated::Application;
 use crate::wire::Wire;
@@ -78,7 +78,7 @@ fn keys(state: &State) -> Vec<&Bytes> {
 
 /// Returns the version of each change after `version`.
 fn history(state: &State, version: u64) -> Result<Vec<u64>, Gone> {
-    Ok(state.store().changes().after(version)?.map(|change| change.version).collect())
+    Ok(state.store().changes().steps_after(version)?.map(crate::kv::changes::Step::version).collect())
 }
 
 /// Has a lease, a session, a deleted key and a compaction, at version 3.
@@ -143,7 +143,7 @@ fn writes_are_counted_from_the_switch() {
     let mut state = State::default();
     (0..2).for_each(|_| drop(state.apply(SessionRequest::once(set("a", "v")))));
     assert!(matches!(run(&mut state, &grant(1)), Reply::Rejected { why: Rejection::NotSwitched, .. }));
-    assert_eq!(snapshot(&mut state)[0][0], 2, "an older netbelt can read it");
+    assert_eq!(snapshot(&mut state)[0][0], 2, "the store has not switched");
     run(&mut state, &Request::Switch);
     run(&mut state, &txn([put("a")]));
     assert_eq!(state.store().record(b"a").map(|record| (record.created, record.writes)), Some((2, 2)));
@@ -227,7 +227,7 @@ fn large_version_is_trimmed_and_freed_in_slices_and_not_while_it_is_held() {
     let hold = store.hold(version - 1);
     store.put(version + 1, b"a", Bytes::new(), None);
     assert_eq!([(); 3].map(|()| store.settle(&mut 1001)), [false, false, true]);
-    assert!(!store.has_chores() && store.changes().after(version - 1).is_err());
+    assert!(!store.has_chores() && store.changes().steps_after(version - 1).is_err());
     assert_eq!(store.changes().steps_from(version - 1, 0).unwrap().count(), 3001);
     drop(hold);
     assert!(store.has_chores());
@@ -366,7 +366,7 @@ fn alarms_survive_a_snapshot_and_stop_growth_until_all_are_cleared() {
     }
     let mut state = restore(snapshot(&mut state)).unwrap();
     let is_rejected = |state: &State, op| state.would_exceed(&txn([op]).encode(None).unwrap(), u64::MAX);
-    assert!(!is_rejected(&state.clone().moved_to(9), put("a")));
+    assert!(!is_rejected(&state.clone().moved_and_skipped_to(9, 1 << 30), put("a")));
     for member in [0, 7] {
         assert!(is_rejected(&state, put("a")) && !is_rejected(&state, delete("a")));
         run(&mut state, &Request::Alarm { member, is_active: false });
@@ -393,7 +393,6 @@ fn follower_ignores_reply_that_no_request_can_have() {
     assert!(is_accepted(Reply::Done { version: 1 }));
     assert!(is_accepted(Reply::Outcome(Outcome::NameTaken)));
     assert!(!is_accepted(Reply::Record(None)));
-    assert!(!is_accepted(Reply::Page(Page { items: Vec::new(), more: false })));
     assert!(!is_accepted(Reply::Outcome(Outcome::FailedEarlier)));
     assert!(!is_accepted(Reply::Skipped));
 }

@@ -210,7 +210,7 @@ proptest! {
             prop_assert!(restored.created > version);
         }
         prop_assert_eq!((summary.kept, summary.kept + summary.written), (leased.len() as u64, new.items.len() as u64));
-        let events = target.store.changes.after(version).map(Iterator::count).ok();
+        let events = target.store.changes.steps_after(version).map(Iterator::count).ok();
         prop_assert_eq!(events, is_own.then_some((summary.written + summary.deleted) as usize));
         prop_assert_eq!(restore(snapshot(&mut target)).unwrap(), target);
     }

@@ -68,7 +68,7 @@ fn healthy() -> Setup {
 }
 
 fn measure(setup: Setup) -> Figures {
-    Network::stand(setup).measure().0
+    Network::stand(setup, Default::default()).measure().0
 }
 
 fn mean(sample: &Sample) -> f64 {

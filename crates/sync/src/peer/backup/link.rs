@@ -60,7 +60,7 @@ pub struct Record {
     pub route: Route,
     /// The device of the backup, which tells a deleted one from an unmounted one.
     pub(in crate::peer) device: Option<u64>,
-    /// False if the process for the backup is of 0.4.0.
+    /// Always written as true, because 0.7.0 requires it.
     pub(in crate::peer) records_runs: bool,
 }
 

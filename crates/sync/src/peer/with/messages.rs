@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::side::Place;
 use crate::peer::backup::identity::Identity;
-use crate::peer::backup::limits::{self, Limits};
+use crate::peer::backup::limits::Limits;
 use crate::peer::backup::runs::Run;
 use crate::peer::compare::Direction;
 use crate::peer::engine::Config;
@@ -39,15 +39,20 @@ pub(super) struct Greeting {
     /// The agent's `PROTOCOL`.
     pub(super) sync_peer: u32,
     pub(super) version: String,
-    /// False before 0.4.0. Such an agent also ignores the fields of `Start` and `Settings` that have a default.
+    /// These three are always true. A caller of 0.7.0 requires them.
     #[serde(default)]
-    pub(super) answers_queries: bool,
-    /// False before 0.5.0. Such an agent has no rules on standby, no `--include` and no record of runs.
+    answers_queries: bool,
     #[serde(default)]
-    pub(super) separates_links: bool,
-    /// False before 0.6.0. Such an agent ignores `with_run` in `Query::Retrieve`.
+    separates_links: bool,
     #[serde(default)]
-    pub(super) names_runs: bool,
+    names_runs: bool,
+}
+
+impl Greeting {
+    pub(super) fn new(version: &str) -> Self {
+        let version = version.to_owned();
+        Self { sync_peer: PROTOCOL, version, answers_queries: true, separates_links: true, names_runs: true }
+    }
 }
 
 #[derive(Deserialize)]
@@ -63,16 +68,13 @@ pub(super) enum Order {
 pub(super) enum Query {
     /// The survey comes back. Then the agent reads a list of files, and applies its rules to a list of paths.
     Compare { rules: Vec<String> },
-    /// The entries and the missing paths come back. Then the agent looks up a list of contents, and sends another.
+    /// The time of the run, the entries and the missing paths come back. Then the agent looks up a list of contents, and sends another.
     Retrieve {
         path: Name,
         at: Option<String>,
         reverted: bool,
-        /// Also asks for the directories above the path.
-        #[serde(default)]
+        /// These two are always true. An agent of 0.7.0 requires them.
         with_parents: bool,
-        /// Also asks for the time of the chosen run, which then comes first.
-        #[serde(default)]
         with_run: bool,
     },
     /// The agent sets a list of paths aside at its start.
@@ -93,12 +95,10 @@ pub(super) struct Start {
     pub(super) place: Place,
     pub(super) settings: Settings,
     /// The rules to add to `.sync/ignore`.
-    #[serde(default)]
     pub(super) local_rules: Vec<String>,
-    #[serde(default)]
     pub(super) standby_rules: Vec<String>,
-    /// That of the caller's directory, for a backup to store.
-    #[serde(default)]
+    /// That of the caller's directory, for a backup to store. It must be present, so that the start of an old caller fails.
+    #[serde(deserialize_with = "Option::deserialize")]
     pub(super) identity: Option<Identity>,
 }
 
@@ -115,14 +115,11 @@ pub struct Settings {
     compresses: bool,
     pub(super) is_once: bool,
     /// The caller's direction.
-    #[serde(default)]
-    pub(super) direction: Option<Direction>,
+    pub(super) direction: Direction,
     /// The ignore rules to pin.
-    #[serde(default)]
     pub(super) rules: Vec<String>,
-    /// The limits that the user has named. `None` before 0.5.0.
-    #[serde(default)]
-    pub(super) limits: Option<Limits>,
+    /// The limits that the user has named.
+    pub(super) limits: Limits,
 }
 
 impl Settings {
@@ -133,7 +130,7 @@ impl Settings {
             Copies::Shared | Copies::Existing => None,
         };
         let Config { rate, keep, yes_delete, has_guard, compresses, .. } = *config;
-        let (Keep { age: keep, bytes: max_size }, direction) = (keep, Some(direction));
+        let Keep { age: keep, bytes: max_size } = keep;
         Self {
             rate,
             keep,
@@ -145,7 +142,7 @@ impl Settings {
             is_once,
             direction,
             rules,
-            limits: Some(limits),
+            limits,
         }
     }
 
@@ -153,12 +150,6 @@ impl Settings {
         let Self { rate, yes_delete, has_guard, compresses, .. } = *self;
         let (keep, copies) = (self.keep(), self.copies());
         Config { rate, keep, copies, yes_delete, has_guard, compresses, expects_peer: true, ..config }
-    }
-
-    /// Withdraws `--keep`. An agent of 0.4.0 has no stored limit to fall back on, so it must remove nothing for its age.
-    pub(super) fn withdraw_keep(&mut self) {
-        self.keep = netbelt_base::duration::LONGEST;
-        self.limits = self.limits.map(|limits| Limits { keep: None, ..limits });
     }
 
     const fn keep(&self) -> Keep {
@@ -171,20 +162,7 @@ impl Settings {
 
     /// Returns the limits of the backup `home` for this caller.
     pub(super) fn keep_of_backup(&self, home: &Home) -> Result<Keep, Error> {
-        if self.direction != Some(Direction::SendOnly) {
-            return Limits::default().in_force(home);
-        }
-        let keep = self.named_limits().in_force(home)?;
-        let least = if self.limits.is_some() { keep } else { self.keep() };
-        Ok(Keep { age: keep.age.max(least.age), bytes: keep.bytes.max(least.bytes) })
-    }
-
-    /// An earlier release sends the defaults like named limits.
-    pub(super) fn named_limits(&self) -> Limits {
-        self.limits.unwrap_or(Limits {
-            keep: (self.keep != limits::DEFAULT.age).then_some(self.keep),
-            max_size: (self.max_size != limits::DEFAULT.bytes).then_some(self.max_size),
-        })
+        if self.direction == Direction::SendOnly { self.limits } else { Limits::default() }.in_force(home)
     }
 }
 

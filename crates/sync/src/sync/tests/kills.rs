@@ -457,7 +457,7 @@ fn request_for_missing_file_in_unreadable_directory_schedules_no_check() {
     let engine = net.engine_mut(0);
     let content = engine.shared.index.get(&path("d/a")).unwrap().content().unwrap();
     engine.receive(id(1), Message::GetContent(content)).unwrap().unwrap();
-    assert_eq!(engine.next_message(id(1)).unwrap(), Some(Message::Lacking(content)));
+    assert_eq!(engine.next_packet(id(1)).unwrap(), Some(crate::sync::Packet::Plain(Message::Lacking(content))));
     assert!(!engine.shared.todo.has_check(&path("d/a")));
 }
 

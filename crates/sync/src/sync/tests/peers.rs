@@ -11,6 +11,7 @@ use crate::sync::{Access, Message};
 
 use super::rules::net_with_held_deletion;
 use super::{LONG, SHORT, files};
+use crate::sync::Packet;
 
 /// If a read-only peer could relay events by unknown authors, it could bypass its restriction by signing its own changes with a new key.
 #[test]
@@ -157,11 +158,11 @@ fn sender_marks_end_of_files_even_if_transfer_is_cancelled() {
     engine.leave(id(1));
     engine.join(id(1));
     engine.receive(id(1), Message::Known(Known::default())).unwrap().unwrap();
-    let is_promise = |message: &Message| matches!(message, Message::Batch { contents_follow: true, .. });
-    while !is_promise(&engine.next_message(id(1)).unwrap().expect("it sends events")) {}
+    let is_promise = |packet: &Packet| matches!(packet, Packet::Plain(Message::Batch { contents_follow: true, .. }));
+    while !is_promise(&engine.next_packet(id(1)).unwrap().expect("it sends events")) {}
     engine.receive(id(1), Message::Known(engine.history().known())).unwrap().unwrap();
-    let rest: Vec<_> = std::iter::from_fn(|| engine.next_message(id(1)).unwrap()).collect();
-    assert!(rest.contains(&Message::Followed), "{rest:?}");
+    let rest: Vec<_> = std::iter::from_fn(|| engine.next_packet(id(1)).unwrap()).collect();
+    assert!(rest.contains(&Packet::Plain(Message::Followed)), "{rest:?}");
 }
 
 #[test]

@@ -202,11 +202,6 @@ impl Rights {
 }
 
 impl<F: FileSystem> Engine<F> {
-    /// Returns the next message for a peer, short messages first. Call this only when the connection is ready to send.
-    pub fn next_message(&mut self, to: DeviceId) -> io::Result<Option<Message>> {
-        Ok(self.next_packet(to)?.map(|packet| packet.into_message().expect("only `receive_packet` accepts an offer")))
-    }
-
     pub(crate) fn receive_packet(&mut self, from: DeviceId, packet: Packet) -> io::Result<Result<(), String>> {
         let Some(peer) = self.shared.peers.get_mut(&from) else { return Ok(Ok(())) };
         peer.on_message(self.shared.clock.now);
@@ -229,6 +224,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(Ok(()))
     }
 
+    /// Returns the next packet for a peer, short ones first. Call this only when the connection is ready to send.
     pub(crate) fn next_packet(&mut self, to: DeviceId) -> io::Result<Option<Packet>> {
         self.rights.check_caught_up(&mut self.shared);
         let packet = next_packet(&mut self.shared, &self.scanner, &mut self.secrets, &mut self.shared_chunks, to)?;

@@ -18,8 +18,8 @@ pub struct Hello {
     /// Each start of a node gets a random id, but `starts` lists only the recent ids. If the sender's last start that the receiver knows of
     /// is too old for that list, this field holds the id of that start.
     pub proof: Option<Boot>,
-    /// False if the sender is a new node that has not been admitted to the cluster yet. `None` if the sender runs an older netbelt.
-    pub has_begun: Option<bool>,
+    /// False if the sender is a new node that has not been admitted to the cluster yet.
+    pub has_begun: bool,
     /// The receiver's identity as stored by the sender.
     pub knows: Option<Known>,
 }
@@ -73,7 +73,7 @@ impl Hello {
     pub(super) fn introduction(&self) -> Introduction {
         Introduction {
             incarnation: self.incarnation.0,
-            has_begun: self.has_begun.unwrap_or(true),
+            has_begun: self.has_begun,
             knows: self.knows.map(|known| known.incarnation.0),
         }
     }

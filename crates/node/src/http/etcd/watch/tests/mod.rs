@@ -537,8 +537,8 @@ proptest! {
                 }
                 other => responses.extend(node.perform(other)),
             }
-            let changes = node.state.store().changes().after(before).unwrap();
-            history.extend(changes.map(|change| (revision(change.version), change.key.clone())));
+            let changes = node.state.store().changes().steps_after(before).unwrap();
+            history.extend(changes.map(|step| (revision(step.version()), Bytes::copy_from_slice(step.key()))));
         }
         responses.extend(node.drain(1));
         // The events that each watcher still expects, and the highest revision that it has seen or skipped.
