@@ -111,6 +111,6 @@ jobs:
       - name: Publish the release
         run: |
           pages=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME
-          printf '\n[Changes](%s) and [upgrade steps](%s)\n' "$pages/CHANGELOG.md" "$pages/docs/upgrading.md" >>notes.md
+          printf '\n[Changes and upgrade steps](%s)\n' "$pages/CHANGELOG.md" >>notes.md
           gh release create "$GITHUB_REF_NAME" --verify-tag --title "netbelt ${GITHUB_REF_NAME#v}" --notes-file notes.md \
             --latest="${LATEST:-false}" --prerelease="${PRERELEASE:-false}" files/*
