@@ -153,17 +153,20 @@ group_etcd() {
     tests/etcd/run.sh kubernetes differential services etcdctl keys import snapshots certificates command config_file peers operation alerts
 }
 
-# Exports NETBELT_PREVIOUS, unless it is set: a directory with sync-peer as it was before the commit that started this version.
+# Exports NETBELT_PREVIOUS, unless it is set: a directory with the tools as they were before the commit that started this version.
 build_previous() {
     [ -z "${NETBELT_PREVIOUS:-}" ] || return 0
     start=$(git log -1 --format=%H -G '^version = "' -- Cargo.toml 2>/dev/null) || return 0
     commit=$(git rev-parse --quiet --verify --short "$start^") || return 0 # a shallow clone, whose tests report a skip
     export NETBELT_PREVIOUS="$root/target/previous/$commit"
-    [ ! -x "$NETBELT_PREVIOUS/sync-peer" ] || return 0
+    [ ! -x "$NETBELT_PREVIOUS/netbelt" ] || return 0
     mkdir -p "$work/previous" "$NETBELT_PREVIOUS"
     git archive "$commit" | tar -x -C "$work/previous"
-    (cd "$work/previous" && cargo build --locked --bin sync-peer --target-dir target)
-    cp "$work/previous/target/debug/sync-peer" "$NETBELT_PREVIOUS"
+    (cd "$work/previous" && cargo build --locked --bin netbelt --target-dir target)
+    for tool in "$work"/previous/src/bin/*.rs; do
+        [ "${tool##*/}" = netbelt.rs ] || ln -sf netbelt "$NETBELT_PREVIOUS/$(basename "$tool" .rs)"
+    done
+    cp "$work/previous/target/debug/netbelt" "$NETBELT_PREVIOUS"
 }
 
 group_lives() {
@@ -172,7 +175,11 @@ group_lives() {
     failed=0
     tests/lives/run.sh "$NETBELT_BIN" --minutes 4 || failed=1
     tests/lives/run.sh "$NETBELT_BIN" --home --minutes 2 || failed=1
-    [ -z "${NETBELT_PREVIOUS:-}" ] || tests/lives/run.sh "$NETBELT_BIN" --home --lives 2 --previous "$NETBELT_PREVIOUS" || failed=1
+    if [ -n "${NETBELT_PREVIOUS:-}" ]; then
+        tests/upgrade.py "$NETBELT_PREVIOUS" "$NETBELT_BIN" || failed=1
+        tests/lives/run.sh "$NETBELT_BIN" --minutes 1 --previous "$NETBELT_PREVIOUS" || failed=1
+        tests/lives/run.sh "$NETBELT_BIN" --home --lives 2 --previous "$NETBELT_PREVIOUS" || failed=1
+    fi
     # No seed starts after these minutes, and a seed takes up to two more.
     NETBELT_SEED=${NETBELT_SEED:-$(date +%s)} NETBELT_MINUTES=${NETBELT_MINUTES:-2} \
         scripts/test.sh --test cli -- --ignored sync::with::combined:: || failed=1
@@ -233,6 +240,9 @@ group_crates() {
     done
     cargo clippy --locked --package netbelt --package netbelt-pool-tool --all-targets -- -D warnings
     RUSTDOCFLAGS='-D warnings' cargo doc --locked --features nats --no-deps --document-private-items --quiet
+    scripts/generate/public-names.sh >"$work/names"
+    diff tests/public-names.txt "$work/names" ||
+        fail "the public names have changed. If that is intended, run scripts/generate/public-names.sh >tests/public-names.txt"
 }
 
 group_bugs() { FIRST=1 scripts/checks/mutants.sh; }

@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""Upgrades three raft-nodes one by one under load: upgrade.py OLD NEW, where each is a directory with the tools."""
+"""Runs each networked tool beside the previous release, and upgrades the clusters node by node.
+
+upgrade.py OLD NEW, where each is a directory with the tools.
+"""
 
 import base64
 import http.client
@@ -8,20 +11,15 @@ import json
 import os
 import random
 import shutil
-import signal
 import socket
 import subprocess
 import sys
 import tempfile
 import threading
 import time
+from pathlib import Path
 
 OLD, NEW = map(os.path.abspath, sys.argv[1:])
-# 7e886a0 and 2eeec434 are both 0.1.0. Since 0.2.0 (e34e3173), a cluster has data format 3 from its start.
-# 0.3.0 (763a5c1a), 0.4.0 (3c86ff54), 0.5.0 (f1877c33) and 0.6.0 (15898108) have format 4.
-OLD_VERSION = subprocess.check_output([f"{OLD}/raft-node", "--version"], text=True).split()[1]
-NEEDS_SWITCH = OLD_VERSION == "0.1.0"
-LACKS_FORMAT_4 = OLD_VERSION in ("0.1.0", "0.2.0")
 HOME = tempfile.TemporaryDirectory()
 SOCKETS = [socket.create_server(("127.0.0.1", 0)) for _ in range(8)]
 PORTS = [listener.getsockname()[1] for listener in SOCKETS]
@@ -126,14 +124,10 @@ def compare_hashes():
         etcd(number, "lease/revoke", ID=lease)
         seen.add(check())
     print(f"a mixed cluster has equal hashes in {len(seen)} different states")
-    for number in range(3):
-        processes[number].kill()
-        processes[number].wait()
-        shutil.rmtree(f"{HOME.name}/{number}")
 
 
 def upgrade_etcd() -> None:
-    """Members of `netbelt etcd` keep their ids. `member add` waits for the last upgrade, and its member survives a rollback."""
+    """Members of `netbelt etcd` keep their ids, and an added member survives a rollback."""
     urls = [f"http://127.0.0.1:{port}" for port in PORTS]
 
     def run(build: str, number: int) -> None:
@@ -157,8 +151,6 @@ def upgrade_etcd() -> None:
     put(1, "founded")
     before = ids()
     for number in range(3):
-        if number:
-            until(lambda: "too old" in call(*add)[1]["error"])
         run(NEW, number)
         put(number, f"upgraded {number}")
     until(lambda: call(*add)[0] == 200)
@@ -170,16 +162,10 @@ def upgrade_etcd() -> None:
     put(3, "rolled back")
     assert ids() == [*before, added] and len(ctl(NEW, "list").splitlines()) == 6
     print("netbelt etcd is upgraded with its ids, and an added member follows a leader that was rolled back")
-    for number in range(4):
-        processes[number].kill()
-        processes[number].wait()
 
 
-def main():
-    if OLD_VERSION == "0.4.0":
-        upgrade_etcd()
-    if not NEEDS_SWITCH:
-        compare_hashes()
+def upgrade_raft():
+    """Acknowledged writes and a watch survive the upgrade and a rollback."""
     for number in range(3):
         start(OLD, number)
     until(lambda: call(0, "GET", "/kv/ready")[0] == 404)
@@ -192,9 +178,7 @@ def main():
     load(300)
     for build, number in [(NEW, 0), (OLD, 0), (NEW, 0), (NEW, 1)]:
         restart(build, number)
-    status, reply = grant(0)
-    assert (status == 503 and "n2 is too old" in reply["error"]) if NEEDS_SWITCH else status == 200, reply
-    print("two of three upgraded, after one rollback:", reply.get("error", "a lease is granted"))
+    assert grant(0)[0] == 200
     restart(NEW, 2)
     assert [grant(number)[0] for number in range(3)] == [200] * 3
     until(lambda: all(call(number, "GET", "/status")[1].get("dataFormat") == 4 for number in range(3)))
@@ -216,21 +200,119 @@ def main():
     print("the older raft-ctl:", ctl(OLD, "snapshot", "--out", f"{HOME.name}/backup").split(": ", 1)[1], end="")
 
     joiner = [*command(OLD, 3), "--join", f"127.0.0.1:{PORTS[0]}"]
-    processes[3] = subprocess.Popen(joiner, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
-    if not LACKS_FORMAT_4:
-        until(lambda: sum(member["voter"] for member in call(0, "GET", "/members")[1]["members"]) == 4)
-        print("an older node joins")
-        return
-    signal.signal(signal.SIGALRM, lambda *_: sys.exit("the older node was not refused"))
-    signal.alarm(30)
-    print("an older node:", next(line for line in processes[3].stderr if "too old" in line).split(": ", 1)[1], end="")
-    assert len(call(0, "GET", "/members")[1]["members"]) == 3
+    processes[3] = subprocess.Popen(joiner, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    until(lambda: sum(member["voter"] for member in call(0, "GET", "/members")[1]["members"]) == 4)
+    print("an older node joins")
 
 
-try:
-    main()
-finally:
-    stop.set()
-    for process in processes.values():
+def spawn(name, build, tool, *arguments):
+    """Starts the process `name`, after a clean exit of its predecessor."""
+    if name in processes:
+        processes[name].terminate()
+        assert processes[name].wait() == 0
+    processes[name] = subprocess.Popen([f"{build}/{tool}", "-q", *arguments], cwd=HOME.name, stdout=subprocess.DEVNULL)
+
+
+def output(build, tool, *arguments):
+    return subprocess.check_output([f"{build}/{tool}", *arguments], cwd=HOME.name, text=True, timeout=60).strip()
+
+
+def roll(tool, options, check):
+    """Founds three old nodes, and upgrades them with one rollback. Calls `check` with the number of the leader after each step."""
+    peers = [f"--peer={number + 1}=127.0.0.1:{PORTS[number]}" for number in range(3)]
+
+    def leader():
+        leaders = {call(number, "GET", "/status")[1].get("leaderId") for number in range(3)}
+        return int(leaders.pop() or 0) if len(leaders) == 1 else 0
+
+    for builds in [{0: OLD, 1: OLD, 2: OLD}, {0: NEW}, {2: NEW}, {2: OLD}, {1: NEW}, {0: NEW}, {2: NEW}]:
+        for number, build in builds.items():
+            spawn(number, build, tool, f"--id={number + 1}", f"--listen=127.0.0.1:{PORTS[number]}", *peers, *options)
+        until(lambda: all(call(number, "GET", "/readyz")[0] == 200 for number in range(3)) and (at := leader()) and check(at - 1))
+
+
+def upgrade_replicas():
+    keys = []
+
+    def check(leader):
+        status, reply = call(leader, "PUT", f"/key/{len(keys)}", "v")
+        if status == 200:
+            keys.append(len(keys))
+            for number, key in itertools.product(range(3), keys):
+                assert call(number, "GET", f"/key/{key}?after={reply['offset']}")[1]["value"] == "v"
+        return status == 200
+
+    roll("replica-node", ["--rule=vote", "--replication=semi-sync", "--heartbeat=100ms", "--election-timeout=1s"], check)
+    print(f"replica-node is upgraded, and each node has the writes of all {len(keys)} steps")
+
+
+def upgrade_electors():
+    terms = []
+
+    def check(leader):
+        status, reply = call(leader, "GET", "/leader")
+        if leader == 2 and status == 200:
+            terms.append(reply["term"])
+            return True
+        return False
+
+    roll("bully-elect", ["--quorum"], check)
+    assert terms == sorted(terms) and terms[0] < terms[-1], terms
+    print("bully-elect is upgraded, with the terms", terms)
+
+
+def mix_dht():
+    nodes = [f"127.0.0.1:{port}" for port in PORTS[:2]]
+    for pair in [(OLD, NEW), (NEW, OLD)]:
+        node, client = pair
+        spawn("first", node, "dht-node", f"--listen={nodes[0]}")
+        spawn("second", client, "dht-node", f"--listen={nodes[1]}", f"--bootstrap={nodes[0]}")
+        value = f"from {client}" * 100
+        until(lambda: subprocess.run([f"{client}/dht-put", "-q", f"--bootstrap={nodes[0]}", "name", value], capture_output=True, check=False).returncode == 0)
+        assert output(node, "dht-get", f"--bootstrap={nodes[1]}", "name") == value
+    print("each release reads the DHT's values of the other")
+
+
+def mix_sync():
+    home = Path(HOME.name)
+    ssh = home / "ssh"
+    for name, (here, there) in {"up": (OLD, NEW), "down": (NEW, OLD)}.items():
+        ssh.write_text(f'#!/bin/sh\n[ "$1" = -G ] && exit\nshift $(($# - 1))\nPATH={there}:$PATH exec sh -c "exec $1"\n')
+        ssh.chmod(0o755)
+        for side in "abcde":
+            (home / name / side).mkdir(parents=True)
+            (home / name / side / f"{side}.txt").write_text(side)
+        a, b, c, d, e, backup, restored = (str(home / name / side) for side in [*"abcde", "backup", "restored"])
+        output(here, "sync-peer", "once", "-q", a, "--with", f"host:{b}", "--prefer=newer")
+        for _ in range(2):  # the second run finds the backup unchanged
+            output(here, "sync-peer", "once", "-q", e, "--with", f"host:{backup}", "--send-only")
+        output(here, "sync-peer", "restore", restored, ".", "--with", f"host:{backup}")
+        assert Path(restored, "e.txt").read_text() == "e"
+
+        ids = [json.loads(output(build, "sync-peer", "init", "--json", side, "--folder=shared"))["id"] for build, side in [(here, c), (there, d)]]
+        output(here, "sync-peer", "trust", c, ids[1])
+        output(there, "sync-peer", "trust", d, ids[0])
+        spawn(name, there, "sync-peer", "run", d, f"--listen=127.0.0.1:{PORTS[0]}", "--no-discovery")
+        output(here, "sync-peer", "once", "-q", c, f"--peer=127.0.0.1:{PORTS[0]}", "--listen=127.0.0.1:0", "--no-discovery")
+        assert [Path(side, f"{other}.txt").read_text() for side, other in [(a, "b"), (b, "a"), (c, "d"), (d, "c")]] == list("badc")
+        end_processes()
+    print("sync-peer works with each release on each side of --with, of a backup and of a direct link")
+
+
+def end_processes():
+    while processes:
+        process = processes.popitem()[1]
         process.kill()
         process.wait()
+
+
+os.environ.update(HOME=HOME.name, XDG_STATE_HOME=HOME.name, XDG_CONFIG_HOME=HOME.name, PATH=f"{HOME.name}:{os.environ['PATH']}")
+try:
+    for scenario in [upgrade_etcd, compare_hashes, upgrade_raft, upgrade_replicas, upgrade_electors, mix_dht, mix_sync]:
+        scenario()
+        end_processes()
+        shutil.rmtree(HOME.name)
+        os.mkdir(HOME.name)
+finally:
+    stop.set()
+    end_processes()

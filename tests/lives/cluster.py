@@ -67,17 +67,12 @@ class Cluster:
     def voters(self, at: Node) -> set[str]:
         return {name for name, row in self.listed(at).items() if row["voter"]}
 
-    def ctl_command(self, nodes: list[Node]) -> list[str] | None:
-        """Returns None if raft-ctl cannot connect to this kind of cluster."""
-        if (options := credentials.client_options(self.setup)) is None:
-            return None
+    def ctl_command(self, nodes: list[Node]) -> list[str]:
         addrs = ",".join(self.setup.client_addr(node.place) for node in nodes)
-        return [f"{NEW}/netbelt", "raft-ctl", f"--nodes={addrs}", f"--timeout={PATIENCE}s", *options]
+        return [f"{NEW}/netbelt", "raft-ctl", f"--nodes={addrs}", f"--timeout={PATIENCE}s", *credentials.client_options(self.setup)]
 
     def ctl(self, nodes: list[Node], *words: str) -> None:
-        command = self.ctl_command(nodes)
-        assert command, "raft-ctl cannot connect to this kind of cluster"
-        shell.execute(*command, *words)
+        shell.execute(*self.ctl_command(nodes), *words)
 
     def request(self, at: Node, path: str, body: object) -> Any:
         """Sends an operator's request. Repeats it only while the cluster answers 503, which changes nothing."""

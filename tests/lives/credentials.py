@@ -1,11 +1,9 @@
 """Makes the key and the certificates of a cluster, and gives them to its clients."""
 
-import functools
 import ssl
 
 import shell
 from model import CA, CERT, CERT_KEY, KEY, MAX_PLACE, NEW, Setup
-from processes import run
 
 # The certificates are a day old, so that a node with an earlier clock accepts them.
 OPENSSL = "faketime -f -1d openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 365".split()
@@ -43,23 +41,17 @@ def tls_context(setup: Setup) -> ssl.SSLContext | None:
     return context
 
 
-@functools.cache
-def tools_take_certificates() -> bool:
-    """Returns false for 0.5.0."""
-    return "--cacert" in run(f"{NEW}/netbelt", "raft-node", "--help")
-
-
 def certificate_options() -> list[str]:
-    return [f"--cacert={CA}", f"--cert={CERT}", f"--key={CERT_KEY}"] if tools_take_certificates() else []
+    return [f"--cacert={CA}", f"--cert={CERT}", f"--key={CERT_KEY}"]
 
 
-def client_options(setup: Setup) -> list[str] | None:
-    """Returns the options of raft-ctl for the client ports, or None if it cannot connect to them."""
+def client_options(setup: Setup) -> list[str]:
+    """Returns the options of raft-ctl for the client ports."""
     if setup.client_scheme == "http":
         return []
-    if setup.security == "certificates" and tools_take_certificates():
+    if setup.security == "certificates":
         return certificate_options()
-    return [f"--key-file={KEY}"] if setup.has_key else None
+    return [f"--key-file={KEY}"]
 
 
 def peer_options(setup: Setup) -> list[str]:

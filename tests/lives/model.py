@@ -149,12 +149,11 @@ class Model:
 class Step(NamedTuple):
     run: Callable[["Cluster"], None]
     sizes: range = range(1, 6)
-    needs_upgrade: bool = False  # The previous release is known to fail this step.
     condition: Callable[[Model], bool] = lambda _: True
     weight: float = 1
 
     def applies(self, model: Model) -> bool:
-        return model.size in self.sizes and (model.is_upgraded or not self.needs_upgrade) and self.condition(model)
+        return model.size in self.sizes and self.condition(model)
 
 
 def at_least(size: int) -> range:

@@ -128,19 +128,12 @@ def back_up(cluster: Cluster) -> list[str]:
     saved = cluster.writer.acknowledged()
     member = cluster.draw_member()
     shell.execute("rm", "-f", BACKUP)
-    if cluster.ctl_command([member]):
-        cluster.ctl([member], "snapshot", f"--out={BACKUP}")
-    else:
-        cluster.client.show(member.place, "/snapshot", None, "-o", BACKUP)
-        Path(BACKUP).write_bytes(cluster.client.call(member.place, "/snapshot").body)
+    cluster.ctl([member], "snapshot", f"--out={BACKUP}")
     return saved
 
 
 def roll_back(cluster: Cluster) -> None:
     saved = back_up(cluster)
-    if not cluster.ctl_command(cluster.members):
-        shell.comment("the raft-ctl of 0.5.0 takes no certificates, so it cannot restore")
-        return
     with cluster.writer.rolling_back(saved):
         cluster.ctl(cluster.members, "restore", "--force", BACKUP)
 
@@ -172,15 +165,10 @@ def restore_member_folders(cluster: Cluster) -> None:
     with cluster.writer.rolling_back(saved):
         for member in cluster.members:
             shell.execute(f"{NEW}/netbelt", "etcdutl", "--data-dir", "restored", "snapshot", "restore", BACKUP, f"--name={member.name}", listing)
-            # A directory of 0.5.0 has no such folder.
-            has_folder = Path(member.directory, "member").exists()
             if cluster.chance(0.3):
                 shell.execute("cp", "-r", "restored/member", member.directory)
                 assert not shell.attempt(*cluster.setup.command(member), "--moved"), "a mixture of two directories has started"
-            if has_folder:
-                shell.execute("rm", "-r", f"{member.directory}/member")
-            else:
-                shell.execute("find", member.directory, "-mindepth", "1", "-delete")
+            shell.execute("rm", "-r", f"{member.directory}/member")
             shell.execute(*cluster.random.choice([["mv"], ["cp", "-r"]]), "restored/member", member.directory)
             shell.execute("rm", "-r", "restored")
     for member in cluster.shuffled(cluster.members):
@@ -230,16 +218,16 @@ STEPS = [
     Step(add_member, range(1, 3), weight=3),  # Most steps need three members.
     Step(remove_member, at_least(2)),
     Step(replace_member, at_least(3)),
-    Step(replace_at_new_address, at_least(3), needs_upgrade=True),
-    Step(move_member, needs_upgrade=True),
-    Step(move_all_in_turn, at_least(2), needs_upgrade=True),
-    Step(move_all_at_once, needs_upgrade=True),
+    Step(replace_at_new_address, at_least(3)),
+    Step(move_member),
+    Step(move_all_in_turn, at_least(2)),
+    Step(move_all_at_once),
     Step(move_directory),
     Step(compact_logs),
     Step(roll_back),
-    Step(restore_all, needs_upgrade=True),
-    Step(restore_member_folders, needs_upgrade=True, condition=lambda model: model.setup.is_etcd, weight=2),
-    Step(recover_lost_majority, at_least(2), needs_upgrade=True),
+    Step(restore_all),
+    Step(restore_member_folders, condition=lambda model: model.setup.is_etcd, weight=2),
+    Step(recover_lost_majority, at_least(2)),
     Step(renew_certificates, condition=lambda model: model.setup.security == "certificates"),
     Step(upgrade_one, condition=lambda model: not model.is_upgraded, weight=20),
 ]

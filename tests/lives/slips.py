@@ -195,7 +195,7 @@ def start_bare_node(cluster: Cluster) -> None:
     with stopped(cluster, member), running(cluster, {"bare": command}):
         expose(cluster, {"bare": member.place})
         ctl, key = cluster.ctl_command([member, *cluster.model.others(member)]), cluster.writer.new_key()
-        if ctl and shell.attempt(*ctl, "set", key, key):
+        if shell.attempt(*ctl, "set", key, key):
             cluster.writer.record(key)
     shell.execute("rm", "-rf", "default.raft")
 
@@ -234,18 +234,18 @@ def start_with_earlier_clock(cluster: Cluster) -> None:
 
 STEPS = [
     Step(start_without_peers),
-    Step(start_without_addresses, needs_upgrade=True),
+    Step(start_without_addresses),
     Step(start_without_credentials, condition=lambda model: model.setup.security != "plain"),
     Step(start_with_empty_directory, at_least(2)),
-    Step(move_with_stale_peers, at_least(2), needs_upgrade=True),
-    Step(replace_with_stale_peers, at_least(3), needs_upgrade=True),
-    Step(start_copies_with_own_list, needs_upgrade=True),
-    Step(start_copies_with_original_list, needs_upgrade=True),
-    Step(start_copies_beside_stopped_member, at_least(2), needs_upgrade=True),
-    Step(force_beside_majority, at_least(3), needs_upgrade=True),
+    Step(move_with_stale_peers, at_least(2)),
+    Step(replace_with_stale_peers, at_least(3)),
+    Step(start_copies_with_own_list),
+    Step(start_copies_with_original_list),
+    Step(start_copies_beside_stopped_member, at_least(2)),
+    Step(force_beside_majority, at_least(3)),
     Step(add_member_that_never_starts),
     Step(start_node_of_other_cluster, at_least(2)),
-    Step(start_bare_node, at_least(3), needs_upgrade=True, condition=lambda model: not model.setup.is_etcd),
-    Step(start_trial_with_other_token, needs_upgrade=True, condition=lambda model: model.setup.is_etcd and bool(model.setup.token)),
-    Step(start_with_earlier_clock, at_least(3), needs_upgrade=True, weight=0.5),
+    Step(start_bare_node, at_least(3), condition=lambda model: not model.setup.is_etcd),
+    Step(start_trial_with_other_token, condition=lambda model: model.setup.is_etcd and bool(model.setup.token)),
+    Step(start_with_earlier_clock, at_least(3), weight=0.5),
 ]
