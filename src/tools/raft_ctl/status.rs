@@ -288,7 +288,7 @@ mod tests {
     #[test]
     fn learner_is_not_shown_as_follower() {
         for (role, shown) in [("follower", "learner"), ("halted", "halted")] {
-            let status = Status::from_json(json!({ "nodeId": "n4", "state": role, "nonVoter": "learner" }));
+            let status = Status::from_json(json!({ "nodeId": "n4", "role": role, "nonVoter": "learner" }));
             assert_eq!(state(&status), shown);
         }
     }

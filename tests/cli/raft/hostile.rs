@@ -271,7 +271,7 @@ fn node_reserves_connections_for_peers_and_monitoring() {
         for _ in 0..files / 4 {
             node.get("/metrics").expect(200);
             assert_eq!(node.get("/health").expect(503).json()["status"], "no leader");
-            let headers = [UPGRADE[0], UPGRADE[1], UPGRADE[2], UPGRADE[3], "netbelt-from: n2", "netbelt-to: n1"];
+            let headers = handshake(&["netbelt-from: n2", "netbelt-to: n1"]);
             dial(&node, &headers).1.expect(101);
         }
         for path in ["/status", "/healthy", "/kv/x", "/peers"] {
@@ -296,12 +296,18 @@ fn member() -> (TestNode, TempDir) {
     (TestNode::start(command), dir)
 }
 
-const UPGRADE: [&str; 4] = [
+/// The headers of a valid handshake, without the names of the two nodes.
+const UPGRADE: [&str; 5] = [
     "connection: upgrade",
     "upgrade: netbelt-raft/2",
     "netbelt-incarnation: 0123456789abcdef",
     "netbelt-starts: 1 0123456789abcdef",
+    "netbelt-state: begun",
 ];
+
+fn handshake<'a>(names: &[&'a str]) -> Vec<&'a str> {
+    [&UPGRADE, names].concat()
+}
 
 fn dial(node: &TestNode, headers: &[&str]) -> (Http, http::Response) {
     let mut connection = Http::connect(node.addr).unwrap();
@@ -317,22 +323,10 @@ fn invalid_peer_handshake_is_rejected_with_reason() {
         (&["connection: upgrade", "upgrade: websocket"], 426, "netbelt-raft/2"),
         (&["connection: upgrade", "upgrade: netbelt-raft/3"], 426, "netbelt-raft/2"),
         (&UPGRADE, 400, "are required"),
-        (&[UPGRADE[0], UPGRADE[1], UPGRADE[2], UPGRADE[3], "netbelt-from: n2"], 400, "are required"),
-        (
-            &[UPGRADE[0], UPGRADE[1], UPGRADE[2], UPGRADE[3], "netbelt-from: n9", "netbelt-to: n1"],
-            403,
-            "n9 is not a member",
-        ),
-        (
-            &[UPGRADE[0], UPGRADE[1], UPGRADE[2], UPGRADE[3], "netbelt-from: n1", "netbelt-to: n1"],
-            403,
-            "n1 is not a peer of itself",
-        ),
-        (
-            &[UPGRADE[0], UPGRADE[1], UPGRADE[2], UPGRADE[3], "netbelt-from: n2", "netbelt-to: n7"],
-            421,
-            "this is n1, not n7",
-        ),
+        (&handshake(&["netbelt-from: n2"]), 400, "are required"),
+        (&handshake(&["netbelt-from: n9", "netbelt-to: n1"]), 403, "n9 is not a member"),
+        (&handshake(&["netbelt-from: n1", "netbelt-to: n1"]), 403, "n1 is not a peer of itself"),
+        (&handshake(&["netbelt-from: n2", "netbelt-to: n7"]), 421, "this is n1, not n7"),
         (&[UPGRADE[0], UPGRADE[1], "netbelt-from: n2", "netbelt-to: n1"], 400, "the incarnation"),
         (&[UPGRADE[0], UPGRADE[1], UPGRADE[2], "netbelt-from: n2", "netbelt-to: n1"], 400, "boot history"),
         (
@@ -369,7 +363,7 @@ fn node_disconnects_peer_after_invalid_frame() {
         b"GET /status HTTP/1.1\r\n\r\n".to_vec(),
     ];
     for bytes in &nonsense {
-        let headers = [UPGRADE[0], UPGRADE[1], UPGRADE[2], UPGRADE[3], "netbelt-from: n2", "netbelt-to: n1"];
+        let headers = handshake(&["netbelt-from: n2", "netbelt-to: n1"]);
         let (mut connection, response) = dial(&node, &headers);
         response.expect(101);
         connection.send(bytes).unwrap();
@@ -378,7 +372,7 @@ fn node_disconnects_peer_after_invalid_frame() {
     }
     // Repeatedly send an invalid frame in the same packet as the HTTP upgrade request.
     for _ in 0..100 {
-        let headers = [UPGRADE[0], UPGRADE[1], UPGRADE[2], UPGRADE[3], "netbelt-from: n2", "netbelt-to: n1"];
+        let headers = handshake(&["netbelt-from: n2", "netbelt-to: n1"]);
         let mut connection = Http::connect(node.addr).unwrap();
         connection.send([request("GET", "/peer", &headers, b""), nonsense[0].clone()].concat()).unwrap();
         connection.until_closed().expect("it hangs up");
@@ -392,7 +386,7 @@ fn node_disconnects_peer_after_invalid_frame() {
 #[test]
 fn node_survives_peers_that_stall_mid_frame() {
     let (node, _dir) = member();
-    let headers = [UPGRADE[0], UPGRADE[1], UPGRADE[2], UPGRADE[3], "netbelt-from: n2", "netbelt-to: n1"];
+    let headers = handshake(&["netbelt-from: n2", "netbelt-to: n1"]);
     let mut open = Vec::new();
     for _ in 0..50 {
         let (mut connection, response) = dial(&node, &headers);
@@ -421,7 +415,7 @@ fn templates() -> Vec<Vec<u8>> {
         request("DELETE", "/kv/key", &["connection: keep-alive"], b""),
         request("HEAD", "/kv/key", &[], b""),
         request("GET", "/status", &["connection: close"], b""),
-        request("GET", "/peer", &[UPGRADE[0], UPGRADE[1], UPGRADE[2], UPGRADE[3], "netbelt-from: n2", "netbelt-to: n1"], b""),
+        request("GET", "/peer", &handshake(&["netbelt-from: n2", "netbelt-to: n1"]), b""),
         b"GET /health HTTP/1.0\r\n\r\n".to_vec(),
     ]
 }

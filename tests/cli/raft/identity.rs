@@ -316,6 +316,7 @@ fn repeated_connection_failures_are_logged_once() {
         format!("netbelt-to: {}", Cluster::id(leader)),
         format!("netbelt-incarnation: {}", identity["incarnation"].as_str().unwrap()),
         format!("netbelt-starts: {} {}", starts["number"], marks.join(",")),
+        "netbelt-state: begun".to_owned(),
     ];
     let headers: Vec<_> = headers.iter().map(String::as_str).collect();
     for _ in 0..100 {

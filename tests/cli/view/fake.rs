@@ -20,7 +20,7 @@ impl FakeNode {
     /// Starts a node that leads a cluster of one.
     pub(super) fn start(id: &str, warning: &str) -> Self {
         let status = json!({
-            "nodeId": id, "state": "leader", "term": 1, "leaderId": id, "commitIndex": 1, "members": [{ "id": id }],
+            "nodeId": id, "role": "leader", "term": 1, "leaderId": id, "commitIndex": 1, "members": [{ "id": id }],
             "warnings": [warning], "leaderForMs": 1000, "electionReason": warning,
         });
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();

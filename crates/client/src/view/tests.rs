@@ -242,7 +242,7 @@ fn round_trips_and_transfers_are_shown() {
 #[test]
 fn unknown_values_of_a_newer_node_cost_only_their_fields() {
     let mut json = raft(1, 6, Some(2));
-    (json["state"], json["healthCode"], json["health"]) = (json!("witness"), json!("on_fire"), json!("it burns"));
+    (json["role"], json["healthCode"], json["health"]) = (json!("witness"), json!("on_fire"), json!("it burns"));
     (json["keys"], json["new"], json["warnings"]) = (json!({ "live": 1 }), json!(1), json!([{}, "hot"]));
     json["members"][1]["connected"] = json!("partly");
     let status = report::of(json.clone()).unwrap();

@@ -65,8 +65,7 @@ fn old_agent_and_old_caller_are_rejected() {
     site.set_ssh(r#"[ "$1" = -G ] && exit; echo '{"sync_peer":1,"version":"0.6.0"}'; cat >/dev/null"#);
     site.once("notes", "web:notes").expect(5).expect_stderr(&["is version 0.6.0", "add --bring"]);
 
-    // A caller of 0.5.0 sends no identity.
-    site.set_ssh(&format!(r#"sed -u 's/,"identity":\(null\|{{[^}}]*}}\)//' | ({SSH})"#));
-    let result = site.once("notes", "web:notes");
-    assert!(result.stderr.contains("older than 0.7.0, upgrade it") && !site.path("host/notes").exists(), "{result:?}");
+    // A caller states no release, so the agent recognises an old one by the fields that it omits.
+    let orders = "[98]\n{\"query\":\"retrieve\",\"path\":\"\",\"at\":null,\"reverted\":false}\n";
+    crate::common::run_with(site.command(&["agent"]), orders).expect_stderr(&["older than 0.7.0, upgrade it"]);
 }

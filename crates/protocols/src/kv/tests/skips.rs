@@ -11,8 +11,8 @@ fn skip_never_lowers_version() {
     let mut state = State::default();
     for target in [NOW, 5] {
         let request = EncodedRequest::skip_to(target).into_bytes();
-        assert_eq!(Entry::decode(request.clone()), Ok(Entry::Skip(target)));
-        assert_eq!(state.apply(SessionRequest::decode(request).unwrap()).1, None);
+        assert_eq!(Entry::decode(request), Ok(Entry::Skip(target)));
+        state.apply_entry(Entry::Skip(target), true);
         assert_eq!(state.store().version(), NOW);
     }
 }
