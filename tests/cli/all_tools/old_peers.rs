@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::common::http::{self, Http};
-use crate::common::{Process, Server, bully_elect, data_dir, raft_node, replica_node, run};
+use crate::common::{Process, Server, bully_elect, data_dir, eventually, node_in, raft_node, replica_node, run};
 
 const REASON: &str = "2 runs netbelt 0.6.0, which is too old";
 const REMEDY: &str = "Upgrade all nodes to 0.7.0 first, or stop all nodes";
@@ -50,6 +50,18 @@ fn dial_of_an_old_peer_is_rejected() {
         assert!(why.contains(REASON) && why.contains(REMEDY), "{why}");
         assert!(dial_as("0.7.0").expect(421).error().contains("not 9"), "0.7.0 passes this check");
     }
+}
+
+#[test]
+fn old_node_gets_no_seat() {
+    let dir = data_dir();
+    let node = Server::start(node_in(dir.path(), "n1"));
+    eventually("a leader", || {
+        Some(http::get(node.addr, "/readyz").unwrap()).filter(|ready| ready.status == 200).ok_or("none")
+    });
+    let join = r#"{"id":"n2","addr":"127.0.0.1:9","incarnation":"0123456789abcdef"}"#;
+    assert!(http::send_request(node.addr, "POST", "/members", join).unwrap().expect(409).error().contains("too old"));
+    assert_eq!(http::get(node.addr, "/members").unwrap().expect(200).json()["members"].as_array().unwrap().len(), 1);
 }
 
 #[test]

@@ -7,7 +7,7 @@
 //! netbelt-state: begun          "begun" if the sender has data, or "new" if it has none yet, see founding
 //! netbelt-knows: 70.. 17        the receiver's data directory id and latest boot number, if the sender has stored them
 //! netbelt-start: 9 d4..         the number and id of the sender's last boot that the receiver saw, if that is an older boot
-//! netbelt-applies: 4            the newest data format whose log the sender can apply, which 0.7.0 requires
+//! netbelt-applies: 4            the newest data format whose log the sender can apply
 //! netbelt-clients: db1:2379     the dialler's address for clients, if the operator has given one
 //! netbelt-urls: http://db1:2379 the URLs of the dialler's ports for clients, if it has such ports
 //! ```

@@ -20,6 +20,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use hyper::body::Incoming;
+use hyper::header::HeaderName;
 use hyper::{Method, Request, StatusCode};
 use serde::{Deserialize, Serialize};
 
@@ -28,7 +29,10 @@ use super::member_rows::rows;
 use super::node::{RaftApi, is_stale};
 use crate::http::exchange::request::{Parameters, from_json, node_id, percent_decode};
 use crate::http::monitoring::monitor::health_status;
+use crate::http::peering::hello::APPLIES;
 use crate::http::reply::{Refusal, Reply, json};
+use crate::http::upgrade::parse_header;
+use crate::net::identity::data_dir::STORE_FORMAT;
 use crate::net::identity::random_id::{MemberAddr, RandomId};
 use crate::net::peer_addrs::is_addr;
 use netbelt_client::documents::RaftMember;
@@ -116,6 +120,9 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
         return Err(Refusal::with_body(StatusCode::SERVICE_UNAVAILABLE, &body));
     }
     require_cluster(node).await?;
+    if incarnation.is_some() && parse_header(&head.headers, &HeaderName::from_static(APPLIES)) < Some(STORE_FORMAT) {
+        return Err(Refusal::new(StatusCode::CONFLICT, &format!("the netbelt on {id} is too old. Upgrade it")));
+    }
     // This node's configuration may be stale, so perform a linearizable read first.
     barrier(node, timeout).await?;
     let (info, known) = (node.info.clone(), node.info.members.known_peers());
