@@ -113,7 +113,6 @@ impl Client {
     pub async fn backup(&self) -> Result<Download, Error> {
         let consistency = if self.stale { "&consistency=stale" } else { "" };
         let path = format!("/snapshot?{}{consistency}", timeout_parameter(self.timeout_share()));
-        // A node sends an older format to a client without a name.
         // Without this header, a node of 0.7.0 omits leases and counts of writes.
         let headers = [("user-agent", concat!("netbelt/", env!("CARGO_PKG_VERSION")).to_owned())];
         let mut nodes = Vec::new();

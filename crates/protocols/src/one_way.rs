@@ -7,7 +7,7 @@
 //! 3. A peer that sends only pings is up, but the link is one-way. A node does not lead if such peers form a larger side than its own. If
 //!    the sides are equal, the leader that has led longer stays. A node starts no election while one of those peers leads a majority.
 //!
-//! A ping is encoded as a message of term 0 that is invalid otherwise, so nodes of older releases drop it.
+//! A ping is encoded as a message of term 0 that is invalid otherwise.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -203,7 +203,7 @@ impl Pace {
         }
     }
 
-    /// Returns `None` if `peer` sends no reports, like netbelt 0.3.0, or has no delay to compare with.
+    /// Returns `None` if `peer` has sent no report, or has no delay to compare with.
     pub(crate) fn is_starved(&self, now: Time, peer: NodeId) -> Option<bool> {
         let follower = self.followers.get(&peer)?;
         follower

@@ -106,7 +106,7 @@ impl<P: Copy + Ord> Patience<P> {
         self.is_fixed
     }
 
-    /// Lets old measurements fade. Peers of older releases send no pulses, so observations alone are not enough.
+    /// Lets old measurements fade, even if no observation arrives.
     pub fn advance(&mut self, now: Time) {
         if !self.links.is_empty() {
             self.now = now;

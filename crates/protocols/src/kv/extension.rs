@@ -69,7 +69,7 @@ impl Extension {
         }
     }
 
-    /// A backup has format 3, so that the clients of an earlier release can verify their download.
+    /// A backup has format 3, because it needs nothing of format 4.
     pub(super) fn of_backup(store: &Store, may_be_stale: bool) -> Self {
         Self {
             base: store.version(),

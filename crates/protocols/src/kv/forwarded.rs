@@ -1,7 +1,6 @@
 //! The encoding of a reply that a leader sends to a follower.
 //!
-//! Older nodes know only the encodings of an [`Outcome`]. Every other reply is therefore sent as the value of a failed condition with the
-//! version 0, which no key has.
+//! An [`Outcome`] has its own encoding. Every other reply is sent as the value of a failed condition with the version 0, which no key has.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 

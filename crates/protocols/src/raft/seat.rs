@@ -2,8 +2,7 @@
 //!
 //! A learner with a made-up name reserves a seat, and the node that joins takes its place in one change. Neither step changes the voters.
 //!
-//! The seat is a part of the member's address, `HOST:PORT#id=ID[;vacant][;held][#INCARNATION]`, so netbelt 0.4.0 can store and replicate
-//! it. That release dials the address that such a member reports, and as a leader promotes it even if it is held.
+//! The seat is a part of the member's address, `HOST:PORT#id=ID[;vacant][;held][#INCARNATION]`, so the log stores and replicates it.
 
 const MARK: &str = "#id=";
 

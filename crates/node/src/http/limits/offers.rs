@@ -4,8 +4,7 @@
 //! netbelt-history-room: 58720256 1073741824     the data that its memory allows, and the spare bytes of its disk
 //! ```
 //!
-//! Its pulses (`net::pulse`) update the second number. A member without this header prevents the growth. Up to 0.5.0, a node would let
-//! held changes grow with the history's limit.
+//! Its pulses (`net::pulse`) update the second number. A member without this header prevents the growth.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -102,14 +102,14 @@ pub(super) async fn learn_cluster(node: Handle<Replicated<impl Application>>, me
     }
 }
 
-/// Marks the data directory after each switch of the store. Until then, the previous release can still open it.
+/// Marks the data directory after each switch of the store.
 pub(super) async fn record_switch(node: Handle<Replicated<impl Served>>, dir: PathBuf) {
     let mut marked = data_dir::FORMAT;
     while marked < STORE_FORMAT {
         let newer = node.until(move |machine| machine.application().figures().format.filter(|format| *format > marked));
         let Ok(format) = newer.await else { return };
         if let Err(error) = data_dir::raise_format(&dir, format) {
-            tracing::warn!("{error}"); // an older netbelt still rejects the log, and the next start tries again
+            tracing::warn!("{error}"); // the next start tries again
         }
         marked = format;
     }

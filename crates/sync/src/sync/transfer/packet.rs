@@ -1,6 +1,6 @@
-//! Extends the messages with patches and compression. Earlier releases reject both, so a peer gets them only after its `Offer`.
+//! Extends the messages with patches and compression. A peer gets them only after its `Offer`.
 //!
-//! Earlier releases reject any new type of message, so the offer and the marks travel as `Message::Settled`. Only this codec knows that.
+//! The offer and the marks travel as `Message::Settled`. Only this codec knows that.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -12,7 +12,6 @@ use crate::merge::{ChunkId, ContentId, EventId};
 use crate::sync::in_step::agreement::{Mark, Scan};
 use netbelt_protocols::wire::{Wire, WireError, put_sized, take_sized};
 
-/// Earlier releases read an offer as the digest of other events than theirs, until the first real digest arrives.
 const OFFER: EventId = EventId(*b"netbelt sync-peer: patches, zstd");
 const GET_PATCH: u8 = 14;
 const PATCH: u8 = 15;
@@ -43,7 +42,7 @@ pub(crate) enum Packet {
         signature: Bytes,
     },
     Patch(Bytes),
-    /// A message about a run of a backup, for the caller of the engine. Releases before 0.5.0 reject it despite their offer.
+    /// A message about a run of a backup, for the caller of the engine.
     Note(Bytes),
 }
 
@@ -101,7 +100,7 @@ impl Packet {
     }
 }
 
-/// `Message` cannot hold a patch, so its users cannot make an offer. Theirs counts as a digest, as in earlier releases.
+/// `Message` cannot hold a patch, so its users cannot make an offer. Theirs counts as a digest.
 impl From<Message> for Packet {
     fn from(message: Message) -> Self {
         if let Message::Settled(id) = message { Self::Mark(Mark::read(id)) } else { Self::Plain(message) }

@@ -123,7 +123,6 @@ impl<'a> Life<'a> {
 
     fn install(&mut self, caller: &'a Path, agent: &'a Path) {
         (self.caller, self.agent) = (caller, agent);
-        self.source.hides_edits = caller == Path::new(CURRENT); // 0.5.0 misses such an edit if the file moves
         fs::remove_file(self.site.path("host/bin/sync-peer")).unwrap();
         symlink(agent, self.site.path("host/bin/sync-peer")).unwrap();
     }
@@ -350,8 +349,8 @@ impl<'a> Life<'a> {
     fn move_house(&mut self, day: usize) {
         let (home, host) = (below(&mut self.rng, 6), below(&mut self.rng, 5));
         self.home = [day, day, 0].get(home).copied().unwrap_or(self.home);
-        // A container has both, and an earlier release tells sources apart by their host names.
-        if (host == 0 || home == 0) && self.is_current() {
+        // A container has both.
+        if host == 0 || home == 0 {
             self.host_name = Some(format!("host-{day}"));
         }
     }

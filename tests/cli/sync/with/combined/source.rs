@@ -39,8 +39,6 @@ pub(super) struct Source {
     pub(super) states: Vec<State>,
     /// Precedes the description of each change.
     pub(super) phase: String,
-    /// If false, no edit keeps the date of its file.
-    pub(super) hides_edits: bool,
     rng: ChaCha8Rng,
     /// Makes each name and each content unique.
     serial: usize,
@@ -58,7 +56,7 @@ impl Source {
             BTreeSet::from(["texts", SHELVES[0], SHELVES[1], "photos", "dumps", "logs"].map(String::from));
         directories.iter().for_each(|directory| fs::create_dir_all(root.join(directory)).unwrap());
         let states = vec![State { directories, ..State::default() }];
-        let mut source = Self { root, states, phase: String::new(), hides_edits: true, rng, serial: 0, recent: vec![] };
+        let mut source = Self { root, states, phase: String::new(), rng, serial: 0, recent: vec![] };
         for _ in 0..7 {
             let folder = source.folder_name();
             fs::create_dir(source.root.join(&folder)).unwrap();
@@ -158,11 +156,8 @@ impl Source {
         let file = fs::File::options().write(true).open(self.root.join(&path)).unwrap();
         let date = file.metadata().unwrap().modified().unwrap();
         file.write_all_at(&bytes, 0).unwrap();
-        if self.hides_edits {
-            file.set_modified(date).unwrap();
-        }
-        let kept = if self.hides_edits { "size and date" } else { "size" };
-        self.note_file(id, &path, &format!("edit {path}, keeping its {kept}"));
+        file.set_modified(date).unwrap();
+        self.note_file(id, &path, &format!("edit {path}, keeping its size and date"));
     }
 
     pub(super) fn move_file(&mut self, id: Id) {

@@ -1,7 +1,6 @@
 //! Reports to the machine what the connections show about [one-way links](netbelt_protocols::one_way).
 //!
-//! - The messages of a peer that this node cannot connect to count only as pings. This also covers peers of older releases, which never
-//!   send pings.
+//! - The messages of a peer that this node cannot connect to count only as pings.
 //! - A node that receives nothing from a peer sends it a name query. If the peer cannot connect to this node, the response has the header
 //!   `netbelt-cannot-connect`, whose value is the code of the peer's ping.
 
