@@ -48,6 +48,7 @@ impl Replica {
         self.commit = self.commit.max(commit.min(matched.offset));
         if matched.offset >= last {
             self.lag.caught_up_at = Some(now); // set this first: `apply` serves reads, which report the lag
+            self.lacks_data = false;
         }
         self.apply(now, out);
         if let Role::Follower(follower) = &mut self.role {
@@ -104,8 +105,8 @@ impl Replica {
     }
 
     /// Warns the leader that a rollback would discard this node's writes. A leader that has no writes of its own can then step down.
-    /// Returns true if the rollback must wait for the leader's response. The wait lasts at most one election timeout, because older netbelt
-    /// versions never respond. With `Rule::Vote`, this function sends no warning and returns false.
+    /// Returns true if the rollback must wait for the leader's response. The wait lasts at most one election timeout.
+    /// With `Rule::Vote`, this function sends no warning and returns false.
     fn object_to_rollback(&mut self, out: &mut Effects<Self>) -> bool {
         let (timeout, position) = (self.config.timeout(), self.election_position());
         let Role::Follower(follower) = &mut self.role else { return false };

@@ -175,6 +175,13 @@ pub enum Ask {
         /// If set, the read waits until this node has applied the entry at this offset.
         after: Option<Offset>,
     },
+    /// Succeeds once this node has shown that it leads, and that its state has every write that was acknowledged before the request.
+    Confirm,
+    /// Makes a node that has not started yet [rejoin](super::change) with another list of nodes or another rule.
+    Rejoin {
+        /// The term of an empty entry to append, with which this log outranks all others.
+        outranking: Option<Term>,
+    },
     /// Transfers the leadership to a follower that has all entries.
     StepDown {
         /// The new leader. `None` selects the first follower that catches up.
@@ -292,6 +299,12 @@ pub enum RequestError {
     /// The read was rejected because this node's state is wrong and must be replaced by a full copy.
     #[error("the data of this node differs from that of its leader: retry when the node has received a full copy")]
     Resyncing,
+    /// The read was rejected because this node has started without data.
+    #[error("this node has not received the data yet: retry, or ask another node")]
+    NoData,
+    /// The read timed out at a leader that may have been replaced.
+    #[error("no majority has confirmed in time that this node still leads: retry, or ask another node")]
+    Unconfirmed,
     /// The promotion was rejected because a peer is ahead of this node.
     #[error("{ahead} is at least {entries} entries ahead of this node: promote {ahead} instead")]
     Behind {
@@ -425,7 +438,8 @@ pub enum Timer {
     Heartbeat,
     /// Expires if a follower receives nothing from its leader, or if a candidate does not get enough votes in time.
     Election,
-    /// This timer fires once the node has processed all queued inputs. The leader then appends all pending writes as one batch.
+    /// This timer fires once the node has processed all queued inputs. The leader then appends all pending writes as one batch, and
+    /// starts a round for the pending reads.
     Flush,
     /// Sends the new commit offset to the followers.
     Note,

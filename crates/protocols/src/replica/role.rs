@@ -96,6 +96,10 @@ pub(super) struct Leader {
     /// Writes that are in the log but not yet acknowledged.
     pub(super) writes: BTreeMap<Offset, RequestId>,
     pub(super) transfer: Option<Transfer>,
+    /// The arrival of the latest read that waits for a confirmation.
+    pub(super) latest_read: Option<Time>,
+    /// The start of the latest round of heartbeats for reads.
+    pub(super) round: Option<Time>,
     /// Number of writes since the leader last started a comparison of state hashes.
     pub(super) writes_since_hash: u64,
     pub(super) is_resend_timer_set: bool,

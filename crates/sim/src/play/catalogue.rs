@@ -64,13 +64,13 @@ const SCENES: &[Scene] = &[
     ),
     free(
         "replica",
-        "replica-node",
+        "replica-node --rule lowest",
         "nodes 3 replication=async rule=lowest\npass 9000",
         "Lose a write: cut off the leader, and write to it. Wait for a second leader, write to that one too, and heal the network.",
     ),
     free(
         "replica-quorum",
-        "replica-node with a quorum",
+        "replica-node",
         "nodes 3 replication=semi-sync rule=vote\npass 9000",
         "Leaders and writes need a majority. Cut off the leader, and write to it: it acknowledges nothing that it could lose.",
     ),

@@ -8,7 +8,6 @@ use super::chains::{Chains, Write};
 use super::disks::Disk;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
-use netbelt_protocols::quorum::majority;
 use netbelt_protocols::replica::{
     Config, Epoch, Event, Offset, Position, Promise, Record, Replica, Replication, RoleName, Rule, Term,
 };
@@ -25,13 +24,7 @@ pub(super) struct Guarantees {
 impl Guarantees {
     /// Returns the guarantees of `config`. They match the text that `Config::guarantee` shows to operators.
     pub(super) fn of(config: &Config) -> Self {
-        let votes = config.rule == Rule::Vote;
-        let has_majority = match config.replication {
-            Replication::Async => false,
-            Replication::SemiSync => config.min_replicas + 1 >= majority(config.nodes()),
-            Replication::Sync => true,
-        };
-        Self { votes, is_lossless: votes && has_majority }
+        Self { votes: config.rule == Rule::Vote, is_lossless: config.is_lossless() }
     }
 }
 
@@ -225,7 +218,7 @@ impl Checker {
         let (config, holders) = (machine.config(), self.holders(entry));
         let needed = match config.replication {
             Replication::Async => 1,
-            Replication::SemiSync => config.min_replicas + 1,
+            Replication::SemiSync => config.followers_per_write() + 1,
             Replication::Sync => config.min_in_sync(),
         };
         if holders.len() < needed || !holders.contains(&node) {

@@ -12,6 +12,7 @@
 //! | bounded loss | `async` with votes and a lag timeout, if `min_replicas` + 1 is a majority | the writes that one leader loses fall within a period shorter than the lag timeout |
 //! | no write vanishes | all | a rolled-back write is saved in a file, unless a later write overwrote it and both were compacted into a snapshot |
 //! | reads | all | a read returns the value in the node's history at the reported offset, which is not before `after` |
+//! | current reads | lossless | a read that the leader answers has every write that was acknowledged before it |
 //! | fencing | all | a write that requires a term is acknowledged only in that term |
 //! | state never goes back | all | the applied offset decreases only through a log truncation or a full copy |
 //! | equal states | all | state hashes never differ, and at the end each state matches its history |

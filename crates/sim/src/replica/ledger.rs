@@ -37,6 +37,12 @@ impl Ledger {
         self.acknowledged.insert((write.epoch, write.offset), Times { requested, acknowledged });
     }
 
+    /// Returns the offset of the latest write that was acknowledged before `time`.
+    pub(super) fn acknowledged_before(&self, time: Time) -> Offset {
+        let latest = self.acknowledged.iter().rev().find(|(_, times)| times.acknowledged < time);
+        latest.map_or(Offset(0), |((_, offset), _)| *offset)
+    }
+
     pub(super) fn record_read(&mut self, write: Position) {
         self.seen.insert((write.epoch, write.offset));
     }

@@ -563,6 +563,8 @@ const fn error_name(error: &RequestError) -> &'static str {
         RequestError::Overloaded => "overloaded",
         RequestError::NotThere { .. } => "not there",
         RequestError::Resyncing => "resyncing",
+        RequestError::NoData => "no data",
+        RequestError::Unconfirmed => "unconfirmed",
         RequestError::Behind { .. } => "behind",
         RequestError::NoSuccessor => "no successor",
         RequestError::NoMajority => "no majority",

@@ -5,6 +5,7 @@
 mod copies;
 mod leaders;
 mod links;
+mod majority;
 mod memory;
 mod node;
 mod rollback;
