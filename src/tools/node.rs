@@ -181,8 +181,8 @@ pub(super) fn node_failure(error: Error) -> Failure {
         ),
         Error::Inconsistent { .. } => (
             Kind::Local,
-            ". Restore the whole data directory from a copy, or, without --rule vote, start with an empty directory: the node then gets a \
-             full resync from its leader",
+            ". Restore the whole data directory from a copy, or start with an empty directory: the node then gets a full resync from its \
+             leader",
         ),
         Error::Config(_) => (Kind::Usage, ""),
         Error::Refused { .. } => (Kind::Peer, ""),

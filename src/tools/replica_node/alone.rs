@@ -25,8 +25,7 @@ pub(super) fn check_bare(args: &Args) -> Result<(), Failure> {
 
 /// Fails if a node without peers is the member of a running cluster. A last survivor or a copy may run alone.
 pub(super) async fn check_member(args: &Args, keyring: Option<Arc<Keyring>>) -> Result<(), Failure> {
-    // With votes, the node itself compares the members.
-    if args.rule == Rule::Vote || args.config().nodes() > 1 {
+    if args.config().nodes() > 1 {
         return Ok(());
     }
     let peers = stored_peers(args);
@@ -51,6 +50,9 @@ pub(super) async fn check_member(args: &Args, keyring: Option<Arc<Keyring>>) -> 
                 "{id} has no peers, and {why}. Pass --peer and the cluster's options, or --change-settings to leave the cluster"
             )));
         }
+    }
+    if args.rule == Rule::Vote && !args.accept_loss {
+        return Ok(()); // the node rejects this change itself
     }
     tracing::warn!(
         "{id} leaves its peers {}, and runs alone. To return, see docs/replica-node.md, 'Change the nodes'",

@@ -38,7 +38,7 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
             Error::Unavailable(_) => status_failure(error).remedy(". --local prints the data of this node"),
             _ => status_failure(error),
         })?;
-        let mut keys = client.replica_dump(&addr, &options.prefix).await.map_err(failed)?;
+        let mut keys = client.replica_dump(&addr, &options.prefix, options.local).await.map_err(failed)?;
         while let Some(part) = keys.next().await.map_err(|error| failed(error.into()))? {
             output.bytes(&part)?;
         }

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use netbelt_node::node::replica::{self, Config, Print};
+use netbelt_client::Client;
+use netbelt_client::tls::Keyring;
+use netbelt_node::node::replica::{self, ChangeError, Config, Print};
 use netbelt_node::node::{Error, Site};
 
-use super::args::{Args, NAME, config_failure, peers_option_name};
+use super::args::{Args, NAME, config_failure};
 use super::{alone, report};
 use crate::command::events::Events;
-use crate::command::{Failure, Output, ready, signals};
+use crate::command::{Failure, Kind, Output, ready, signals};
 use crate::replica::Scaling;
 use crate::tools::node::{Listen, node_failure};
 
@@ -41,6 +43,8 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     site.given_addrs.extend(args.advertise.clone());
     args.security.apply(&mut site)?;
     alone::check_member(&args, site.keyring.clone()).await?;
+    let peers = (Vec::from_iter(args.named().into_values().chain(args.unnamed())), site.keyring.clone());
+    let is_lossless = args.config().is_lossless();
     let config = Config {
         machine: args.config(),
         scaling: Scaling { hash_every: args.hash_every.is_none(), backlog: args.backlog.is_none() },
@@ -49,6 +53,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         unnamed: args.unnamed(),
         advertise: args.advertise,
         change_settings,
+        accept_loss: args.accept_loss,
         delay: args.replication_delay,
         allow_origin: args.allow_origin,
         max_data: args.max_data,
@@ -61,29 +66,50 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     ready::announce_node(output, NAME, id.as_str(), addr, None, args.ready_file.as_deref())?;
     let result = node.await;
     events.finish().await;
-    result.map_err(failure)
+    match result {
+        Err(error @ Error::Refused { .. }) if is_lossless => Err(failure(error).remedy(&ways_on(peers).await)),
+        result => result.map_err(failure),
+    }
+}
+
+/// Returns the advice for a node whose `peers` run in a mode that can lose writes, as they do with the defaults of 0.7.0.
+async fn ways_on((peers, keyring): (Vec<String>, Option<Arc<Keyring>>)) -> String {
+    let mut client = Client::new(peers);
+    (client.server, client.keyring) = (NAME, keyring);
+    for (_, status) in client.statuses().await {
+        let Ok(status) = status else { continue };
+        let (Some(rule), Some(mode)) = (status.json["rule"].as_str(), status.json["replication"].as_str()) else {
+            continue;
+        };
+        if rule != "vote" || mode == "async" {
+            return format!(
+                ". A peer runs in a mode that can lose writes: stop all nodes before you start them in the safe mode, or pass \
+                 --rule {} --replication {} to this node",
+                rule.escape_debug(),
+                mode.escape_debug()
+            );
+        }
+    }
+    String::new()
 }
 
 fn failure(error: Error) -> Failure {
-    if let Error::Config(cause) = error {
-        return cause
-            .downcast()
-            .map_or_else(|other| node_failure(Error::Config(other)), |error| config_failure(*error));
+    let Error::Config(cause) = error else { return node_failure(error) };
+    match cause.downcast().map(|error| config_failure(*error)) {
+        Ok(failure) => failure,
+        Err(cause) => {
+            cause.downcast().map_or_else(|other| node_failure(Error::Config(other)), |it| change_failure(*it))
+        }
     }
-    let Error::OtherMembers { dir, stored, given, .. } = error else { return node_failure(error) };
-    if stored.len() == 1 {
-        return Failure::local(format!(
-            "{} has run alone, so its log could overwrite the acknowledged writes of a cluster with --rule vote. Keep the \
-             directories of the other nodes, and see docs/replica-node.md, 'Change the nodes'",
-            dir.display()
-        ));
-    }
-    Failure::local(format!(
-        "{} belongs to the nodes {}, but {} and --id name {}. With --rule vote the nodes must stay the same: name the nodes of the \
-         directory, or see docs/replica-node.md, 'Change the nodes'",
-        dir.display(),
-        stored.join(", "),
-        peers_option_name(),
-        given.join(", "),
-    ))
+}
+
+fn change_failure(error: ChangeError) -> Failure {
+    let remedy = match error {
+        ChangeError::TooFew { .. } => ". List more of them, or pass --accept-loss",
+        ChangeError::OtherPast { .. } => {
+            ". Save a dump of one side, and start its nodes with empty directories; see docs/replica-node.md, 'Change the nodes'"
+        }
+        ChangeError::AssumesNoData { .. } => ". Start that node without --peers-have-no-data",
+    };
+    Failure::of(Kind::Local, error).remedy(remedy)
 }

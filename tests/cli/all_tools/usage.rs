@@ -182,7 +182,8 @@ fn bare_node_rejects_directory_of_named_node() {
 fn bare_replica_node_rejects_its_directory_after_it_has_had_a_peer() {
     let dir = data_dir();
     Server::start(node_on_free_port("replica-node", dir.path())).stop();
-    let member = "replica-node --id default --peer other=127.0.0.1:1 --heartbeat 20ms --election-timeout 100ms";
+    let member =
+        "replica-node --id default --rule lowest --peer other=127.0.0.1:1 --heartbeat 20ms --election-timeout 100ms";
     let mut member = Server::start(node_on_free_port(member, dir.path()));
     eventually("that the node leads", || {
         (http::get(member.addr, "/leader").unwrap().status == 200).then_some(()).ok_or("no")

@@ -31,14 +31,15 @@ pub(crate) struct Replicas {
 }
 
 impl Replicas {
-    /// Starts three nodes with `flags` and waits for a leader. The leader is node-1, unless `flags` contains `--rule vote`.
+    /// Starts three nodes with `flags`, and waits until node-1 leads.
     #[track_caller]
     pub(crate) fn of_three(flags: &[&str]) -> Self {
-        let replicas = Self::started(3, flags, false);
-        if flags.contains(&"vote") {
-            replicas.leader();
-            return replicas;
-        }
+        Self::of(3, flags)
+    }
+
+    #[track_caller]
+    pub(crate) fn of(count: usize, flags: &[&str]) -> Self {
+        let replicas = Self::started(count, flags, false);
         replicas.make_first_lead();
         replicas
     }
@@ -46,7 +47,7 @@ impl Replicas {
     /// Starts three nodes without [`TIMES`].
     pub(crate) fn with_default_times(flags: &[&str]) -> Self {
         let mut replicas = Self::not_started(3, flags, false);
-        replicas.times = &[];
+        replicas.set_times(&[]);
         (0..3).for_each(|number| replicas.start(number));
         replicas
     }
@@ -108,6 +109,22 @@ impl Replicas {
     /// Makes node `from` dial node `to` at `addr` from its next start on.
     pub(crate) fn route(&mut self, from: usize, to: usize, addr: SocketAddr) {
         self.routes.insert((from, to), addr);
+    }
+
+    pub(crate) const fn set_times(&mut self, times: &'static [&'static str]) {
+        self.times = times;
+    }
+
+    /// Changes the list of nodes to the first `count`, from their next start on.
+    pub(crate) fn resize(&mut self, count: usize) {
+        self.addrs.resize_with(count, || ([127, 0, 0, 1], reserve_port()).into());
+        self.nodes.resize_with(count, || None);
+    }
+
+    /// Kills a node, and deletes its directory.
+    pub(crate) fn wipe(&mut self, number: usize) {
+        self.kill(number);
+        std::fs::remove_dir_all(self.data_dir(number)).unwrap();
     }
 
     /// Replaces the flags that nodes get when they are next started.

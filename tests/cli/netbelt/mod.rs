@@ -172,7 +172,7 @@ fn cut_leader_is_replaced_and_catches_up_after_heal() {
 #[test]
 fn replica_cluster_keeps_its_options_and_names_both_leaders_of_a_partition() {
     let place = Place::new("replica");
-    place.cluster("up 2 -- --heartbeat 100ms --election-timeout 1s..1200ms").expect(0);
+    place.cluster("up 2 -- --rule lowest --heartbeat 100ms --election-timeout 1s..1200ms").expect(0);
     place.cluster("up -- --rule vote").expect(1).expect_stderr(&["options of running nodes"]);
     place.cluster("stop n2").expect(0);
     place.cluster("restart n2").expect(0);

@@ -37,10 +37,10 @@ fn semi_sync_with_votes_loses_writes_only_without_majority() {
         let line = "replica --seeds 0..3 --until 3s --faults partition --rule vote --replication semi-sync --json";
         json_lines(&sim(&[&line.split(' ').collect::<Vec<_>>(), more].concat()).expect(0)).pop().unwrap()
     };
-    let by_default = summary(&[]);
-    assert_eq!(by_default["settings"]["min_replicas"], json!(["1"]));
-    assert!(by_default["lost"].as_u64().unwrap() > 0, "{by_default}");
-    let safe = summary(&["--min-replicas", "2"]);
+    let two_copies = summary(&["--min-replicas", "1"]);
+    assert!(two_copies["lost"].as_u64().unwrap() > 0, "{two_copies}");
+    let safe = summary(&[]);
+    assert_eq!(safe["settings"]["min_replicas"], json!(["2"]));
     assert_eq!((&safe["lost"], &safe["seen_and_gone"]), (&json!(0), &json!(0)));
     assert!(safe["acknowledged"].as_u64().unwrap() > 100, "{safe}");
 }

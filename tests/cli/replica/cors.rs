@@ -1,4 +1,4 @@
-//! Tests of cross-origin requests. Any web page may read, but only origins listed in `--allow-origin` may write.
+//! Tests of cross-origin requests. Only the origins in `--allow-origin` may read and write.
 
 use super::{put, send_request, single_node_with};
 use crate::common::Server;
@@ -18,33 +18,27 @@ fn get_with_host(node: &Server, path: &str, host: &str) -> Response {
 }
 
 #[test]
-fn cross_origin_requests_are_read_only_by_default() {
+fn web_pages_can_neither_read_nor_write_by_default() {
     let (node, _dir) = single_node_with(&[]);
     put(&node, "/key/k", "1").expect(200);
-    for path in ["/key/k", "/status", "/health", "/key/none"] {
-        let read = send_request(&node, "GET", path, &[OTHER, "sec-fetch-site: cross-site"], "");
-        assert!(read.status < 405 && allows_any_origin(&read), "{path}: {read:?}");
-    }
-    assert!(!allows_any_origin(&send_request(&node, "GET", "/key/k", &[], "")), "curl need not be told");
-    for (method, path) in [("PUT", "/key/k"), ("DELETE", "/key/k"), ("POST", "/step-down"), ("POST", "/promote")] {
+    let reads = ["/key/k", "/keys", "/status", "/rejected", "/events"].map(|path| ("GET", path));
+    let others = [("OPTIONS", "/key/k"), ("PUT", "/key/k"), ("DELETE", "/key/k"), ("POST", "/step-down")];
+    for (method, path) in reads.into_iter().chain(others) {
         for header in [OTHER, "sec-fetch-site: cross-site", "origin: null"] {
             let refused =
                 send_request(&node, method, path, &[header], if method == "PUT" { "2" } else { "" }).expect(403);
             assert!(!allows_any_origin(&refused) && refused.error().contains("web page"), "{refused:?}");
         }
     }
-    assert!(send_request(&node, "GET", "/key/k", &[], "").expect(200).text().contains("\"value\":1"));
-    let preflight =
-        send_request(&node, "OPTIONS", "/key/k", &[OTHER, "access-control-request-method: GET"], "").expect(204);
-    assert!(
-        allows_any_origin(&preflight) && preflight.header("access-control-allow-methods") == Some("GET, HEAD, OPTIONS"),
-        "{preflight:?}"
-    );
-    let preflight =
-        send_request(&node, "OPTIONS", "/key/k", &[OTHER, "access-control-request-method: PUT"], "").expect(403);
-    assert!(preflight.error().contains("--allow-origin"), "{preflight:?}");
-    let plain = send_request(&node, "OPTIONS", "/key/k", &[], "").expect(204);
-    assert!(allows_any_origin(&plain), "the lesson's line shows it: {plain:?}");
+    let read = send_request(&node, "GET", "/key/k", &[], "").expect(200);
+    assert!(read.text().contains("\"value\":1") && !allows_any_origin(&read), "{read:?}");
+}
+
+#[test]
+fn star_allows_every_origin() {
+    let (node, _dir) = single_node_with(&["--allow-origin", "*"]);
+    send_request(&node, "PUT", "/key/k", &[PAGE], "1").expect(200);
+    assert!(allows_any_origin(&send_request(&node, "GET", "/key/k", &[OTHER], "").expect(200)));
 }
 
 #[test]
@@ -56,6 +50,7 @@ fn allowed_origin_may_write() {
     let written = send_request(&node, "PUT", "/key/k", &[PAGE, "sec-fetch-site: cross-site"], "1").expect(200);
     assert!(allows_any_origin(&written));
     send_request(&node, "PUT", "/key/k", &[OTHER], "2").expect(403);
+    send_request(&node, "GET", "/key/k", &[OTHER], "").expect(403);
 }
 
 #[test]

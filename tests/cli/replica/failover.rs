@@ -13,8 +13,8 @@ fn followers_serve_reads_but_reject_writes() {
     assert_eq!(leader, 0, "the lowest id leads");
     let written = replicas.put(0, "user%2F1", r#"{"name":"Ada","n":1.0}"#);
     assert_eq!(
-        (&written["success"], &written["leaderId"], &written["acks"]),
-        (&json!(true), &json!("node-1"), &json!(1))
+        (&written["success"], &written["leaderId"], &json!(written["acks"].as_u64() >= Some(2))),
+        (&json!(true), &json!("node-1"), &json!(true))
     );
     let (offset, term) = (written["offset"].as_u64().unwrap(), written["term"].as_u64().unwrap());
     for number in 0..3 {
@@ -61,8 +61,8 @@ fn read_blocks_until_follower_reaches_requested_offset() {
 }
 
 #[test]
-fn semi_sync_failover_loses_no_write_in_voting_mode() {
-    let mut replicas = Replicas::of_three(&["--rule", "vote", "--replication", "semi-sync"]);
+fn failover_loses_no_write() {
+    let mut replicas = Replicas::of_three(&[]);
     let first = replicas.leader();
     for number in 0..20 {
         assert!(replicas.put(first, &format!("k{number}"), &number.to_string())["acks"].as_u64() >= Some(2));
@@ -94,7 +94,7 @@ fn semi_sync_failover_loses_no_write_in_voting_mode() {
 
 #[test]
 fn paused_leader_acknowledges_no_write_after_resuming() {
-    let replicas = Replicas::of_three(&["--rule", "vote", "--replication", "semi-sync"]);
+    let replicas = Replicas::of_three(&[]);
     let first = replicas.leader();
     let term = replicas.put(first, "a", "1")["term"].as_u64().unwrap();
     replicas.node(first).process.signal("STOP");
@@ -127,7 +127,7 @@ fn paused_leader_acknowledges_no_write_after_resuming() {
 /// In `async` mode, a leader acknowledges writes without waiting for followers. It must still notice that another leader has replaced it.
 #[test]
 fn replaced_leader_reports_lost_writes_in_async_mode() {
-    let replicas = Replicas::of_three(&["--rule", "vote"]);
+    let replicas = Replicas::of_three(&["--replication", "async"]);
     let first = replicas.leader();
     replicas.put(first, "a", "1");
     replicas.wait_same();
@@ -190,7 +190,7 @@ fn leader_can_be_changed_through_http_api() {
 
 #[test]
 fn promotion_of_lagging_node_must_be_forced() {
-    let replicas = Replicas::of_three(&["--cut"]);
+    let replicas = Replicas::of_three(&["--rule", "lowest", "--cut"]);
     // Partition node-1 from node-3. Both stay connected to node-2.
     replicas.put(0, "a", "0");
     replicas.wait_for(2, "a", Some("0"));
@@ -278,8 +278,7 @@ fn wiped_node_receives_all_data_in_default_mode() {
         replicas.put(0, &format!("k{number}"), &value);
     }
     replicas.wait_same();
-    replicas.kill(2);
-    std::fs::remove_dir_all(replicas.data_dir(2)).unwrap();
+    replicas.wipe(2);
     replicas.start(2);
     replicas.wait_for(2, "k19", Some(&value));
     replicas.wait_same();
@@ -290,7 +289,7 @@ fn wiped_node_receives_all_data_in_default_mode() {
 
 #[test]
 fn leader_warns_if_all_peers_are_down() {
-    let mut replicas = Replicas::of_three(&[]);
+    let mut replicas = Replicas::of_three(&["--rule", "lowest"]);
     replicas.put(0, "a", "1");
     replicas.kill(1);
     replicas.kill(2);
@@ -339,29 +338,4 @@ fn event_stream_resumes_after_last_event_id() {
     forgotten.send(http::request("GET", "/events?after=1", &[], b"")).unwrap();
     let all = String::from_utf8(forgotten.until_closed().unwrap()).unwrap();
     assert!(all.contains("event: gone"), "{all}");
-}
-
-#[test]
-fn wiped_voter_is_replaced_without_downtime() {
-    let mut replicas = Replicas::of_three(&["--rule", "vote", "--replication", "semi-sync"]);
-    let leader = replicas.put_at_leader("a", "1");
-    let (lost, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    let id = Replicas::id(lost);
-    let body = format!("{{\"id\":\"{id}\"}}");
-    assert_eq!(replicas.request(leader, "POST", "/replace", &body).status, 409, "it is running");
-    replicas.kill(lost);
-    std::fs::remove_dir_all(replicas.data_dir(lost)).unwrap();
-    for number in [leader, other] {
-        eventually("that the node counts as down", || {
-            let response = replicas.request(number, "POST", "/replace", &body);
-            if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
-        });
-    }
-    replicas.put(leader, "b", "2");
-    replicas.start(lost);
-    replicas.wait_for(lost, "b", Some("2"));
-    // Kill the leader. Electing a new leader then needs both remaining nodes, which proves that the wiped node can vote again.
-    replicas.kill(leader);
-    replicas.put_at_leader("c", "3");
-    replicas.wait_for(lost, "c", Some("3"));
 }

@@ -10,7 +10,7 @@ use crate::common::{eventually, throughout};
 
 /// Starts three nodes, and closes a firewall on the connections for which `is_blocked(from, to)` holds. node-1 is the leader until then.
 fn behind_firewall(is_blocked: impl Fn(usize, usize) -> bool) -> Replicas {
-    let (mut replicas, firewall) = (Replicas::not_started(3, &[], false), Firewall::open());
+    let (mut replicas, firewall) = (Replicas::not_started(3, &["--rule", "lowest"], false), Firewall::open());
     for (from, to) in (0..3).flat_map(|from| (0..3).map(move |to| (from, to))) {
         if from != to && is_blocked(from, to) {
             replicas.route(from, to, firewall.before(replicas.addr(to)));
@@ -63,7 +63,7 @@ fn leader_keeps_serving_if_both_followers_are_behind_firewalls() {
 
 #[test]
 fn stale_follower_that_cannot_connect_does_not_depose_the_leader() {
-    let (mut replicas, firewall) = (Replicas::not_started(2, &[], false), Firewall::open());
+    let (mut replicas, firewall) = (Replicas::not_started(2, &["--rule", "lowest"], false), Firewall::open());
     replicas.route(1, 0, firewall.before(replicas.addr(0)));
     (0..2).for_each(|number| replicas.start(number));
     replicas.make_first_lead();

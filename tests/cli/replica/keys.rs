@@ -98,7 +98,10 @@ fn invalid_values_are_rejected() {
 #[test]
 fn invalid_requests_get_correct_http_status() {
     let (node, _dir) = single_node();
-    assert_eq!(get(&node, "/key/no/such").expect(404).json(), object!({ "error": "Key not found", "key": "no/such" }));
+    assert_eq!(
+        get(&node, "/key/no/such").expect(404).json(),
+        object!({ "error": "Key not found", "key": "no/such", "nodeRole": "leader", "offset": 1, "lagMs": 0 })
+    );
     let deleted = send_request(&node, "DELETE", "/key/no", &[], "").expect(404).json();
     assert_eq!(deleted, object!({ "error": "Key not found", "key": "no" }));
     let refused = send_request(&node, "POST", "/key/k", &[], "1").expect(405);
@@ -146,7 +149,7 @@ fn write_with_wrong_term_is_rejected() {
 }
 
 #[test]
-fn node_without_leader_rejects_writes_but_serves_reads() {
+fn node_without_leader_and_data_rejects_writes_and_reads() {
     let (node, _dir) = without_leader();
     for (method, body) in [("PUT", "1"), ("DELETE", "")] {
         let refused = send_request(&node, method, "/key/k", &[], body).expect(503);
@@ -155,7 +158,9 @@ fn node_without_leader_rejects_writes_but_serves_reads() {
         assert_eq!((&refused["error"], &refused["leaderId"]), (&object!("Not the leader"), &object!(null)));
         assert!(["follower", "candidate"].contains(&refused["currentRole"].as_str().unwrap()), "{refused}");
     }
-    get(&node, "/key/k").expect(404);
+    for path in ["/key/k", "/key/k?after=0", "/keys"] {
+        assert!(get(&node, path).expect(503).error().contains("has not received the data"), "{path}");
+    }
     get(&node, "/key/k?after=1&timeout=50ms").expect_timeout(504, "");
 }
 

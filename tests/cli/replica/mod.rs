@@ -1,11 +1,13 @@
 //! Tests of `replica-node`.
 
+mod changes;
 mod commands;
 mod cors;
 mod disk;
 mod failover;
 mod firewall;
 mod keys;
+mod majority;
 mod peers;
 mod progress;
 mod reports;
@@ -44,7 +46,7 @@ fn single_node() -> (Server, TempDir) {
 /// Starts a node that cannot elect a leader, because its only peer is not running.
 fn without_leader() -> (Server, TempDir) {
     let dir = data_dir();
-    let flags = ["--rule", "vote", "--peer", "node-2=127.0.0.1:9", "--peers-have-no-data"];
+    let flags = ["--peer", "node-2=127.0.0.1:9", "--peers-have-no-data"];
     (Server::start(command_in(dir.path(), &flags)), dir)
 }
 

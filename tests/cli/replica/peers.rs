@@ -11,7 +11,7 @@ use crate::common::{ProcessResult, Server, data_dir, eventually, node_in, replic
 
 #[test]
 fn node_learns_peer_names_if_given_only_urls() {
-    let mut replicas = Replicas::by_url(&[]);
+    let mut replicas = Replicas::by_url(&["--rule", "lowest"]);
     let leader = replicas.leader();
     replicas.put(leader, "a", "1");
     (0..3).for_each(|number| replicas.wait_for(number, "a", Some("1")));
@@ -39,7 +39,7 @@ fn node_learns_peer_names_if_given_only_urls() {
 
 #[test]
 fn node_does_not_count_its_own_url_as_peer() {
-    let mut replicas = Replicas::by_url(&["--rule", "vote", "--replication", "semi-sync"]);
+    let mut replicas = Replicas::by_url(&[]);
     let first = replicas.leader();
     replicas.put(first, "a", "1");
     let guarantee = replicas.status(first)["guarantee"].as_str().unwrap().to_owned();
@@ -53,7 +53,7 @@ fn node_does_not_count_its_own_url_as_peer() {
 
 #[test]
 fn election_starts_only_after_all_peer_names_are_known() {
-    let mut replicas = Replicas::not_started(3, &["--rule", "vote"], true);
+    let mut replicas = Replicas::not_started(3, &[], true);
     replicas.start(0);
     replicas.start(1);
     let third = replicas.addr(2).to_string();
@@ -64,7 +64,7 @@ fn election_starts_only_after_all_peer_names_are_known() {
     assert!(health.contains("has not reported its name"), "{health}");
     let refused = replicas.request(0, "PUT", "/key/a", "1").expect(503);
     assert_eq!(refused.error(), "Not the leader");
-    let mut stopped = Replicas::not_started(2, &["--rule", "vote"], true);
+    let mut stopped = Replicas::not_started(2, &[], true);
     stopped.start(0);
     assert!(stopped.stop(0).success(), "a node that has not begun stops, too");
     replicas.start(2);
@@ -73,69 +73,9 @@ fn election_starts_only_after_all_peer_names_are_known() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn wiped_node_can_be_recovered_as_documented() {
-    let vote = ["--rule", "vote", "--replication", "semi-sync"];
-    let mut replicas = Replicas::of_three(&vote);
-    let leader = replicas.leader();
-    replicas.put(leader, "a", "1");
-    replicas.wait_same();
-    let (wiped, behind) = ((leader + 1) % 3, (leader + 2) % 3);
-    // One follower misses the last writes and the other is wiped, so only the leader has those writes.
-    replicas.kill(behind);
-    for number in 0..20 {
-        replicas.put(leader, &format!("late{number}"), "1");
-    }
-    replicas.kill(wiped);
-    fs::remove_dir_all(replicas.data_dir(wiped)).unwrap();
-    replicas.start(wiped);
-    eventually("a refusal that names the page with the steps", || {
-        let health = status(replicas.addr(wiped)).map_err(|error| error.to_string())?["health"].to_string();
-        if health.contains("docs/operation.md, 'A lost data directory'") { Ok(()) } else { Err(health) }
-    });
-    // Follow the recovery steps in docs/operation.md.
-    let with_data = [leader, behind];
-    replicas.start(behind);
-    let now = replicas.leader_among(&with_data); // the two nodes with data keep serving
-    replicas.put(now, "b", "2");
-    let other = with_data[usize::from(now == leader)];
-    eventually("entries 0 in lag", || {
-        let status = replicas.status(now);
-        let lag = status["lag"].as_array().unwrap().iter().find(|lag| lag["id"] == Replicas::id(other).as_str());
-        if lag.is_some_and(|lag| lag["entries"] == 0) { Ok(()) } else { Err(status["lag"].to_string()) }
-    });
-    (0..3).for_each(|number| replicas.kill(number));
-    replicas.set_flags(&["--rule", "lowest", "--replication", "semi-sync"]);
-    with_data.iter().for_each(|number| replicas.start(*number));
-    replicas.leader();
-    with_data.iter().for_each(|number| assert_eq!(replicas.status(*number)["rejectedWrites"], 0));
-    replicas.start(wiped);
-    replicas.wait_same();
-    (0..3).for_each(|number| replicas.kill(number));
-    replicas.set_flags(&vote);
-    (0..3).for_each(|number| replicas.start(number));
-    let leader = replicas.leader();
-    replicas.wait_same();
-    for number in 0..3 {
-        replicas.wait_for(number, "b", Some("2"));
-        replicas.wait_for(number, "late19", Some("1"));
-        assert_eq!(replicas.status(number)["totalKeys"], 22);
-    }
-    replicas.put(leader, "c", "3");
-    replicas.kill((wiped + 1) % 3);
-    replicas.leader();
-    replicas.wait_for(wiped, "c", Some("3"));
-}
-
-#[test]
-fn voting_node_rejects_changed_peer_list_and_missing_log() {
-    let mut replicas = Replicas::of_three(&["--rule", "vote"]);
-    let leader = replicas.leader();
-    replicas.put(leader, "a", "1");
+fn node_rejects_directory_without_its_log() {
+    let mut replicas = Replicas::of_three(&[]);
     replicas.kill(0);
-    let mut command = replicas.command(0);
-    command.args(["--peer", "node-4=127.0.0.1:9"]);
-    run(command).expect(6).expect_stderr(&["belongs to the nodes node-1, node-2, node-3", "stay the same"]);
     fs::remove_dir_all(replicas.data_dir(0).join("log")).unwrap();
     run(replicas.command(0)).expect(6).expect_stderr(&["its files were deleted"]);
 }
@@ -150,7 +90,7 @@ fn first_node_with(replicas: &Replicas, flags: &[&str]) -> Command {
 
 #[test]
 fn member_with_omitted_peers_is_refused_and_can_rejoin() {
-    let mut replicas = Replicas::of_three(&["--rule", "vote"]);
+    let mut replicas = Replicas::of_three(&[]);
     replicas.stop(0);
     run(first_node_with(&replicas, &[])).expect(2).expect_stderr(&["node-1 has no peers", "second leader"]);
     run_and_expect_peer_rejection(first_node_with(&replicas, &["--peer", &format!("node-2={}", replicas.addr(1))]));
@@ -178,22 +118,27 @@ fn member_without_peers_and_key_is_refused_beside_cluster_with_key() {
 #[test]
 fn member_may_leave_running_cluster_on_request() {
     for flag in ["--change-settings", "--moved"] {
-        let mut replicas = Replicas::of_three(&[]);
+        let mut replicas = Replicas::of_three(&["--rule", "lowest"]);
         replicas.kill(0);
         super::wait_leader(&Server::start(first_node_with(&replicas, &[flag])));
     }
 }
 
 #[test]
-fn last_member_runs_alone_and_cannot_vote_with_that_log() {
-    let mut replicas = Replicas::of_three(&["--rule", "vote"]);
+fn last_member_runs_alone_only_on_request_and_cannot_return_with_that_log() {
+    let mut replicas = Replicas::of_three(&[]);
+    replicas.put(0, "a", "1");
+    replicas.wait_same();
     (0..3).for_each(|number| replicas.kill(number));
-    let mut alone = Server::start(first_node_with(&replicas, &[]));
+    run(first_node_with(&replicas, &[])).expect(6).expect_stderr(&["needs 2 of them", "--accept-loss"]);
+    let mut alone = Server::start(first_node_with(&replicas, &["--accept-loss"]));
     super::wait_leader(&alone);
+    super::get(&alone, "/key/a").expect(200);
     alone.process.err.line_with("node-1 leaves its peers node-2, node-3");
     run_and_expect_peer_rejection(replicas.command(1)).expect_stderr(&["peers of node-1, which runs alone"]);
     alone.stop();
-    run(replicas.command(0)).expect(6).expect_stderr(&["has run alone", "Keep the directories of the other nodes"]);
+    (1..3).for_each(|number| replicas.start(number));
+    run(replicas.command(0)).expect(6).expect_stderr(&["One log could overwrite", "Save a dump"]);
 }
 
 fn run_and_expect_peer_rejection(command: Command) -> ProcessResult {
@@ -204,11 +149,10 @@ fn run_and_expect_peer_rejection(command: Command) -> ProcessResult {
 
 #[test]
 fn error_shows_which_setting_differs_between_nodes() {
-    let mut replicas = Replicas::of_three(&[]);
+    let mut replicas = Replicas::of_three(&["--rule", "lowest"]);
     replicas.kill(2);
     for (flags, expected) in [
-        (&["--rule", "vote"][..], "rule is lowest there and vote here"),
-        (&["--replication", "sync"], "replication is async there and sync here"),
+        (&["--replication", "sync"][..], "replication is async there and sync here"),
         (&["--take-over"], "take-over is off there and on here"),
         (&["--lag-timeout", "2s"], "lag-timeout is none there and 2s here"),
         (&["--hash-every", "7"], "hash-every is 10000 there and 7 here"),
@@ -228,8 +172,8 @@ fn error_shows_which_setting_differs_between_nodes() {
 
 #[test]
 fn settings_can_be_changed_by_rolling_restart() {
-    let mut replicas = Replicas::of_three(&[]);
-    replicas.set_flags(&["--replication", "semi-sync", "--hash-every", "7", "--change-settings"]);
+    let mut replicas = Replicas::of_three(&["--rule", "lowest"]);
+    replicas.set_flags(&["--rule", "lowest", "--replication", "semi-sync", "--hash-every", "7", "--change-settings"]);
     for number in 0..3 {
         replicas.stop(number);
         replicas.start(number);
@@ -238,26 +182,31 @@ fn settings_can_be_changed_by_rolling_restart() {
     }
     assert!((0..3).all(|number| replicas.status(number)["replication"] == "semi-sync"));
     replicas.kill(2);
-    let mut command = replicas.command(2);
-    command.args(["--rule", "highest"]);
-    let result = run_and_expect_peer_rejection(command);
+    replicas.set_flags(&["--rule", "highest", "--change-settings"]);
+    let result = run_and_expect_peer_rejection(replicas.command(2));
     let sides = ["rule is lowest there and highest here", "rule is highest there and lowest here"];
     assert!(sides.iter().any(|text| result.stderr.contains(text)), "{}", result.stderr); // either node may be the one that reports the mismatch
 }
 
 #[test]
 fn duplicate_node_name_is_rejected() {
-    let replicas = Replicas::of_three(&[]);
+    let replicas = Replicas::of_three(&["--rule", "lowest"]);
     let dir = data_dir();
     let mut twin = replica_node();
-    twin.args(["--id", "node-1", "--listen", "127.0.0.1:0", "--json"]).args(TIMES).arg("--data-dir").arg(dir.path());
+    twin.args(["--rule", "lowest", "--id", "node-1", "--listen", "127.0.0.1:0", "--json"])
+        .args(TIMES)
+        .arg("--data-dir")
+        .arg(dir.path());
     for number in [1, 2] {
         twin.args(["--peer", &format!("{}={}", Replicas::id(number), replicas.addr(number))]);
     }
     run_and_expect_peer_rejection(twin).expect_stderr(&["there are two nodes node-1"]);
     // Repeat the test, but give the duplicate node its peers as URLs. One of the URLs leads to the original node-1.
     let mut twin = replica_node();
-    twin.args(["--id", "node-1", "--listen", "127.0.0.1:0", "--json"]).args(TIMES).arg("--data-dir").arg(dir.path());
+    twin.args(["--rule", "lowest", "--id", "node-1", "--listen", "127.0.0.1:0", "--json"])
+        .args(TIMES)
+        .arg("--data-dir")
+        .arg(dir.path());
     for number in 0..3 {
         twin.args(["--peer", &format!("http://{}", replicas.addr(number))]);
     }
@@ -270,7 +219,7 @@ fn duplicate_node_name_is_rejected() {
 #[test]
 #[ignore = "slow"]
 fn nodes_of_different_clusters_do_not_merge_data() {
-    let mut replicas = Replicas::not_started(3, &[], false);
+    let mut replicas = Replicas::not_started(3, &["--rule", "lowest"], false);
     let only = |replicas: &Replicas, number: usize| {
         eventually("a write alone", || match replicas.request(number, "PUT", &format!("/key/of{number}"), "1") {
             response if response.status == 200 => Ok(()),
@@ -306,7 +255,7 @@ fn nodes_of_different_clusters_do_not_merge_data() {
 /// The first leader can stop before its followers have fetched the cluster id.
 #[test]
 fn successor_without_cluster_id_arrives_at_id_of_first_leader() {
-    let mut replicas = Replicas::of_three(&[]);
+    let mut replicas = Replicas::of_three(&["--rule", "lowest"]);
     let files = [0, 1, 2].map(|number| replicas.data_dir(number).join("cluster.json"));
     let id_of = |number: usize| {
         eventually("the cluster id", || fs::read_to_string(&files[number]).map_err(|error| error.to_string()))
@@ -330,7 +279,9 @@ fn raft_node_is_rejected_as_peer() {
     let raft = Server::start(node_in(dir.path(), "n1"));
     for peer in [format!("n1={}", raft.addr), format!("http://{}", raft.addr)] {
         let mut command = replica_node();
-        command.args(["--id", "node-1", "--listen", "127.0.0.1:0", "--json", "--peer", &peer]).args(TIMES);
+        command
+            .args(["--id", "node-1", "--listen", "127.0.0.1:0", "--json", "--rule", "lowest", "--peer", &peer])
+            .args(TIMES);
         command.arg("--data-dir").arg(dir.path().join("node-1"));
         run_and_expect_peer_rejection(command).expect_stderr(&["speaks netbelt-raft", "netbelt-replica"]);
     }

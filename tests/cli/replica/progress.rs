@@ -49,7 +49,7 @@ fn leader_with_the_only_copy_of_asynchronous_writes_stays_and_warns() {
 #[test]
 #[ignore = "slow"]
 fn leader_with_a_slow_disk_hands_over_all_asynchronous_writes() {
-    let replicas = Replicas::with_default_times(&["--rule", "vote"]);
+    let replicas = Replicas::with_default_times(&["--replication", "async"]);
     let first = replicas.leader();
     let Some(_slow) = FaultInjector::attach_to(&replicas.node(first).process, "fdatasync:delay_enter=2500ms") else {
         return;

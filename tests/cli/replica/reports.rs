@@ -20,10 +20,10 @@ fn status_endpoint_reports_role_keys_and_settings() {
         ("totalKeys", object!(1)),
         ("keys", object!(["a"])),
         ("lag", object!([])),
-        ("rule", object!("lowest")),
-        ("replication", object!("async")),
+        ("rule", object!("vote")),
+        ("replication", object!("semi-sync")),
         ("health", object!("ok")),
-        ("guarantee", object!("an acknowledged write may be lost on failover")),
+        ("guarantee", object!("an acknowledged write is on a majority of disks, and every new leader has it")),
     ] {
         assert_eq!(status[field], value, "{field}");
     }
@@ -130,7 +130,8 @@ fn status_has_round_trip_of_each_peer() {
 
 #[test]
 fn leader_without_followers_warns_until_one_returns() {
-    let mut replicas = crate::common::replicas::Replicas::not_started(2, &["--replication", "semi-sync"], false);
+    let mut replicas =
+        crate::common::replicas::Replicas::not_started(2, &["--rule", "lowest", "--replication", "semi-sync"], false);
     replicas.start(0);
     replicas.leader();
     let warnings = replicas.status(0)["warnings"].to_string();

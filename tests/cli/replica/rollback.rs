@@ -16,7 +16,7 @@ use crate::common::{eventually, replica_node, run};
 /// A partitioned leader keeps acknowledging writes, then reconnects to a cluster that has a new leader (Jepsen on Redis Sentinel, 2013).
 #[test]
 fn rolled_back_writes_are_saved_to_file() {
-    let replicas = Replicas::of_three(&["--cut"]);
+    let replicas = Replicas::of_three(&["--rule", "lowest", "--cut"]);
     let mut acknowledged = BTreeSet::new();
     let write = |number: usize, key: String, acknowledged: &mut BTreeSet<String>| {
         replicas.put(number, &key, "{\"x\":\n 1.0}");
@@ -83,7 +83,7 @@ fn rolled_back_writes_are_saved_to_file() {
 /// The backlog is 16 MiB here, and 1 MiB for entries that all nodes have.
 #[test]
 fn lean_backlog_costs_no_rolled_back_write_and_no_resync() {
-    let mut replicas = Replicas::of_three(&["--cut", "--max-data", "32MiB"]);
+    let mut replicas = Replicas::of_three(&["--rule", "lowest", "--cut", "--max-data", "32MiB"]);
     let value = format!("\"{}\"", "v".repeat(50_000));
     let write = |replicas: &Replicas, number| (0..60).for_each(|_| drop(replicas.put(number, "key", &value)));
     write(&replicas, 0);
@@ -108,7 +108,7 @@ fn lean_backlog_costs_no_rolled_back_write_and_no_resync() {
 /// A node must save writes to a file before it rolls them back. If saving fails, the node keeps the writes, reports the error and retries.
 #[test]
 fn rollback_waits_until_writes_are_saved_to_file() {
-    let mut replicas = Replicas::of_three(&["--cut"]);
+    let mut replicas = Replicas::of_three(&["--rule", "lowest", "--cut"]);
     replicas.put(0, "a", "1");
     replicas.wait_for(1, "a", Some("1"));
     replicas.partition(&[&[1, 2], &[0], &[0]]);
@@ -139,11 +139,11 @@ fn rollback_waits_until_writes_are_saved_to_file() {
     assert_eq!(replicas.get(0, "/health").expect(200).json()["status"], "ok");
 }
 
-/// With `--rule vote` and `--min-replicas 1`, a partitioned leader stops acknowledging writes after `--lag-timeout`. This limits how many
+/// With votes and `async`, a partitioned leader stops acknowledging writes after `--lag-timeout`. This limits how many
 /// writes a failover can lose.
 #[test]
 fn partitioned_leader_rejects_writes_after_lag_timeout() {
-    let flags = ["--rule", "vote", "--cut", "--min-replicas", "1", "--lag-timeout", "400ms"];
+    let flags = ["--replication", "async", "--cut", "--min-replicas", "1", "--lag-timeout", "400ms"];
     let replicas = Replicas::of_three(&flags);
     let first = replicas.put_at_leader("a", "1");
     replicas.wait_same();
@@ -193,7 +193,7 @@ fn follower_without_cluster_id_keeps_data_if_leader_is_wiped() {
 }
 
 fn restart_with_a_wiped_leader(while_down: impl FnOnce(&Replicas)) {
-    let mut replicas = Replicas::of_three(&[]);
+    let mut replicas = Replicas::of_three(&["--rule", "lowest"]);
     for number in 0..10 {
         replicas.put(0, &format!("k{number}"), "1");
     }
@@ -227,7 +227,8 @@ fn restart_with_a_wiped_leader(while_down: impl FnOnce(&Replicas)) {
 /// do not return the write until enough replicas have it.
 #[test]
 fn write_stays_invisible_until_enough_replicas_have_it() {
-    let replicas = Replicas::of_three(&["--replication", "semi-sync", "--min-replicas", "2", "--cut"]);
+    let replicas =
+        Replicas::of_three(&["--rule", "lowest", "--replication", "semi-sync", "--min-replicas", "2", "--cut"]);
     replicas.put(0, "a", "1");
     replicas.partition(&[&[2], &[], &[0]]);
     let late = replicas.request(0, "PUT", "/key/a?timeout=1s", "2").expect(504).json();
@@ -265,7 +266,7 @@ fn periodic_hash_check_detects_bit_flip_in_follower() {
     if !has_proc() {
         return;
     }
-    let replicas = Replicas::of_three(&["--hash-every", "50"]);
+    let replicas = Replicas::of_three(&["--rule", "lowest", "--hash-every", "50"]);
     let word = "a value that stands nowhere else";
     replicas.put(0, "k", &format!("{word:?}"));
     replicas.wait_same();

@@ -25,16 +25,17 @@ fn invalid_options_are_rejected_with_advice() {
     with(&["--peer", "no de=127.0.0.1:1"]).expect_stderr(&["cannot name a node"]);
     with(&["--peer", "node-2=a:1", "--peer", "node-2=b:2"]).expect_stderr(&["names node-2 twice, at a:1 and b:2"]);
     with(&["--peer", "http://a:1", "--peer", "a:1"]).expect_stderr(&["names a:1 twice"]);
-    with(&["--replication", "semi-sync"]).expect_stderr(&["--min-replicas 1 needs as many peers, but there is none"]);
+    with(&["--min-replicas", "1"]).expect_stderr(&["--min-replicas 1 needs as many peers, but there is none"]);
     with(&["--replication", "semi-sync", "--min-replicas", "0", "--peer", "b:1"])
         .expect_stderr(&["does not wait for any follower"]);
     with(&["--heartbeat", "6s"]).expect_stderr(&["must be longer than the heartbeat", "raise --election-timeout"]);
     with(&["--election-timeout", "soon"]).expect_stderr(&["--election-timeout"]);
     with(&["--election-timeout", "9s..8s"]).expect_stderr(&["--election-timeout"]);
-    with(&["--change-settings", "--replication", "sync", "--peer", "b:1"]).expect_stderr(&["stop all nodes"]);
+    with(&["--change-settings", "--rule", "lowest", "--replication", "sync", "--peer", "b:1"])
+        .expect_stderr(&["stop all nodes"]);
     with(&["--backlog", "1"]).expect_stderr(&["--backlog", "at least"]);
     with(&["--hash-every", "x"]).expect_stderr(&["--hash-every"]);
-    with(&["--allow-origin", "*"]).expect_stderr(&["'*' is not an origin"]);
+    with(&["--allow-origin", "a"]).expect_stderr(&["'a' is not an origin"]);
     let exposed = ["--id", "node-1", "--listen", "0.0.0.0:0"];
     replica(&exposed).expect(2).expect_stderr(&["0.0.0.0:0", "--insecure", "network that you trust"]);
     replica(&[&exposed[..], &["--insecure", "--cut"]].concat()).expect(2).expect_stderr(&["--cut", "127.0.0.1"]);
@@ -80,9 +81,9 @@ fn node_runs_alone_if_its_only_peer_is_itself() {
         node.process.err.line_with("is this node itself");
         assert!(node.stop().success());
     }
-    // `semi-sync` needs a follower, and the node's own URL does not count as one.
+    // The node's own URL does not count as a follower.
     let mut command = replica_node();
-    command.args(["--id", "node-1", "--listen", &format!("127.0.0.1:{port}"), "--replication", "semi-sync"]);
+    command.args(["--id", "node-1", "--listen", &format!("127.0.0.1:{port}"), "--min-replicas", "1"]);
     command.args(["--peer", &format!("http://127.0.0.1:{port}")]).arg("--data-dir").arg(dir.path().join("semi"));
     run(command).expect(2).expect_stderr(&["--min-replicas 1 needs as many peers, but there is none"]);
 }
@@ -114,14 +115,14 @@ fn node_rejects_unusable_data_directory() {
 fn node_warns_if_copies_are_awaited_without_voting() {
     for mode in ["semi-sync", "sync"] {
         let dir = data_dir();
-        let node = Server::start(command_in(dir.path(), &["--replication", mode, "--peer", "node-2=127.0.0.1:9"]));
+        let node = Server::start(command_in(
+            dir.path(),
+            &["--rule", "lowest", "--replication", mode, "--peer", "node-2=127.0.0.1:9"],
+        ));
         let warning = format!("--replication {mode} can lose acknowledged writes without --rule vote");
         node.process.err.line_with(&warning);
         assert!(super::get(&node, "/status").text().contains(&warning));
     }
-    let help = replica(&["--help"]).expect(0).stdout;
-    let help = help.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(help.contains("Without --rule vote, semi-sync and sync can lose acknowledged writes"), "{help}");
 }
 
 #[test]
@@ -131,8 +132,12 @@ fn node_warns_about_options_that_have_no_effect() {
             &["--replication", "semi-sync", "--lag-timeout", "1s"][..],
             "--lag-timeout has no effect with --replication semi-sync",
         ),
-        (&["--min-replicas", "0"], "--min-replicas has no effect with --replication async"),
-        (&["--lag-timeout", "1s"], "--lag-timeout limits the loss at a failover only with --rule vote"),
+        (&["--rule", "lowest", "--min-replicas", "0"], "--min-replicas has no effect with --replication async"),
+        (&["--rule", "lowest", "--accept-loss"], "--accept-loss has no effect"),
+        (
+            &["--rule", "lowest", "--lag-timeout", "1s"],
+            "--lag-timeout limits the loss at a failover only with --rule vote",
+        ),
     ] {
         let dir = data_dir();
         let node = Server::start(command_in(dir.path(), &[&["--peer", "node-2=127.0.0.1:9"], flags].concat()));

@@ -17,6 +17,8 @@ use hyper::header::HeaderName;
 pub const HAS_OTHER_NODES: &str = "netbelt-has-other-nodes";
 /// Marks the response of a node with a key to a request without TLS. Its value is the explanation.
 pub const NEEDS_KEY: HeaderName = HeaderName::from_static("netbelt-needs-key");
+/// The header in which replica-node states whether its list of keys has every acknowledged write.
+pub const CURRENT: &str = "netbelt-current";
 /// Response header with the index of the last log entry that the backup includes.
 pub const THROUGH: HeaderName = HeaderName::from_static("netbelt-through");
 /// Response header with the last log index of the node that made the backup.

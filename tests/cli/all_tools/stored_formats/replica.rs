@@ -18,7 +18,7 @@ fn replica_nodes_keep_keys_term_and_rolled_back_write() {
 
 fn assert_replicas_open(sample: &str) {
     let before = &json_lines(&sample_text(sample, "status.json"))[0];
-    let mut replicas = Replicas::not_started(3, &["--rule", "vote", "--moved"], false);
+    let mut replicas = Replicas::not_started(3, &["--moved"], false);
     unpack(sample, replicas.dir());
     for number in 0..3 {
         replicas.start(number);
@@ -61,7 +61,7 @@ fn replica_nodes_keep_snapshot_in_sync_set_names_and_limits() {
 }
 
 fn assert_in_sync_replicas_open(sample: &str) {
-    let mut replicas = Replicas::not_started(2, &["--replication", "sync", "--moved"], true);
+    let mut replicas = Replicas::not_started(2, &["--rule", "lowest", "--replication", "sync", "--moved"], true);
     unpack(sample, replicas.dir());
     for (number, old) in [(0, "127.0.0.1:21992"), (1, "127.0.0.1:21991")] {
         edit(&replicas.data_dir(number).join("names.json"), old, &replicas.addr(1 - number).to_string());

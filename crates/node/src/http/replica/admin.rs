@@ -11,6 +11,8 @@
 //! In the response to `/verify`, `complete` is true if all nodes responded. `same` is true if all nodes responded with the same hash, false
 //! if any hash differs, and null otherwise.
 
+use std::time::Duration;
+
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
 use serde::Deserialize;
@@ -24,12 +26,15 @@ use netbelt_protocols::defaults::REPLICA_LAG;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replica::{Answer, Ask, Replica, RoleName};
 
+/// Load balancers poll `/leader`, so it waits less than a read.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
+
 pub(super) async fn leader(node: &ReplicaApi) -> Result<Reply, Refusal> {
-    let (now, halted) = (node.info.clock(), node.machine.halted.get().is_some());
-    let of = move |machine: &Replica| (machine.leads(now.read()), machine.leader(), machine.term());
-    let (is_leader, leader, term) = node.machine.inspect(of).await?;
+    let is_leader = node.confirm(CONFIRM_TIMEOUT).await.unwrap_or(false);
+    let (leader, term) = node.machine.inspect(|machine| (machine.leader(), machine.term())).await?;
+    let is_leader = is_leader && leader == Some(node.info.id) && node.machine.halted.get().is_none();
     let leader = leader.map(|leader| leader.as_str().to_owned());
-    Ok(json(health_status(is_leader && !halted), &object!({ "leaderId": leader, "term": term.0 })))
+    Ok(json(health_status(is_leader), &object!({ "leaderId": leader, "term": term.0 })))
 }
 
 /// Handles `GET /replica?lag=SIZE`.

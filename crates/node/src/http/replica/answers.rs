@@ -44,7 +44,9 @@ impl ReplicaApi {
             | RequestError::TooLate => with_fields(StatusCode::GATEWAY_TIMEOUT, json!({})),
             RequestError::Overloaded => Refusal::overloaded(),
             RequestError::NotThere { at, .. } => with_fields(StatusCode::GATEWAY_TIMEOUT, json!({ "offset": at.0 })),
-            RequestError::Resyncing => with_fields(unavailable, json!({})).retry_after(1),
+            RequestError::Resyncing | RequestError::NoData | RequestError::Unconfirmed => {
+                with_fields(unavailable, json!({})).retry_after(1)
+            }
             RequestError::Behind { ahead, entries } => {
                 with_fields(StatusCode::CONFLICT, json!({ "ahead": ahead.as_str(), "entries": entries }))
             }

@@ -1,7 +1,9 @@
-//! `GET /keys?prefix=` streams a point-in-time copy of the keys and values, with one line of JSON per key.
+//! `GET /keys?prefix=` streams a point-in-time copy of the keys and values, with one line of JSON per key. Its header
+//! `netbelt-current` is `true` if the copy has every write that was acknowledged before the request.
 
 use hyper::Request;
 use hyper::body::{Bytes, Incoming};
+use hyper::header::HeaderValue;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use tokio::sync::mpsc;
@@ -11,8 +13,9 @@ use super::values::{json_of, text};
 use crate::http::exchange::request::Parameters;
 use crate::http::exchange::transfers::Part;
 use crate::http::reply::{Refusal, Reply};
-use netbelt_protocols::defaults::CHUNK_BYTES;
-use netbelt_protocols::replica::{Replica, RequestError};
+use netbelt_client::http::CURRENT;
+use netbelt_protocols::defaults::{CHUNK_BYTES, REQUEST_TIMEOUT};
+use netbelt_protocols::replica::{Replica, RoleName};
 
 #[derive(Serialize)]
 struct Item<'a> {
@@ -26,16 +29,22 @@ pub(super) async fn start(node: &ReplicaApi, request: &Request<Incoming>) -> Res
         return Ok(rest);
     }
     let prefix = parameters.get("prefix").unwrap_or_default().to_owned();
+    let is_current = node.confirm(REQUEST_TIMEOUT).await?;
     let slot = node.dumps.slot().await.ok_or_else(|| Refusal::unavailable("too many dumps").retry_after(5))?;
     // Collect all items in one step. This is cheap, because the values are reference-counted and not copied.
     let items = node.machine.inspect(move |machine: &Replica| {
-        let items = machine.store().with_prefix(prefix.as_bytes(), None);
-        (!machine.differs()).then(|| items.map(|(key, item)| (key.clone(), item.value.clone())).collect::<Vec<_>>())
+        let state = machine.state_to_dump()?;
+        let items = state.store().with_prefix(prefix.as_bytes(), None);
+        let items: Vec<_> = items.map(|(key, item)| (key.clone(), item.value.clone())).collect();
+        Ok((items, machine.role() == RoleName::Leader))
     });
-    let items = items.await?.ok_or_else(|| node.refusal(&RequestError::Resyncing))?;
+    let (items, still_leads) = items.await?.map_err(|error| node.refusal(&error))?;
     let (parts, body) = mpsc::channel(1);
     tokio::spawn(send(items, parts));
-    node.dumps.start(slot, body)
+    let mut reply = node.dumps.start(slot, body)?;
+    let is_current = HeaderValue::from_static(if is_current && still_leads { "true" } else { "false" });
+    reply.headers_mut().insert(CURRENT, is_current);
+    Ok(reply)
 }
 
 /// Sends all `items` as JSON lines, unless the transfer ends.

@@ -28,8 +28,8 @@ impl ReplicaApi {
     pub(super) fn request(&self, ask: Ask, timeout: Duration) -> impl Future<Output = Result<Answer, Refusal>> {
         let side_effect = match ask {
             Ask::Write { .. } | Ask::StepDown { .. } | Ask::Promote { .. } => SideEffect::StateChange,
-            Ask::Snapshot => SideEffect::DiskWrite,
-            Ask::Read { .. } | Ask::Verify => SideEffect::ReadOnly,
+            Ask::Snapshot | Ask::Rejoin { .. } => SideEffect::DiskWrite,
+            Ask::Read { .. } | Ask::Confirm | Ask::Verify => SideEffect::ReadOnly,
         };
         let write = if let Ask::Write { request, .. } = &ask { Some(request.clone()) } else { None };
         let command = move |id| Command::Ask { id: RequestId(id), ask, timeout };
@@ -39,6 +39,16 @@ impl ReplicaApi {
                 (Err(RequestError::Overloaded), Some(write)) => Err(Box::pin(self.explain_rejection(write)).await),
                 (result, _) => result.map_err(|error| self.refusal(&error)),
             }
+        }
+    }
+
+    /// Returns true if this node leads and has every acknowledged write, and false if it does not lead.
+    pub(super) async fn confirm(&self, timeout: Duration) -> Result<bool, Refusal> {
+        let command = move |id| Command::Ask { id: RequestId(id), ask: Ask::Confirm, timeout };
+        match self.machine.request(command, SideEffect::ReadOnly, timeout).await? {
+            Ok(_) => Ok(true),
+            Err(RequestError::NotLeader { .. }) => Ok(false),
+            Err(error) => Err(self.refusal(&error)),
         }
     }
 

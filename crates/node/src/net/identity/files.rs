@@ -25,6 +25,8 @@ pub(super) const STARTS: &str = "starts.json";
 pub(super) const NAMES: &str = "names.json";
 /// File in which `replica-node` stores the cluster id.
 pub(super) const CLUSTER: &str = "cluster.json";
+/// File in which `replica-node` stores a change of its nodes or its rule, until it has the newest log.
+pub(crate) const CHANGE: &str = "change.json";
 pub(super) const PEERS: &str = "peers.json";
 /// File in which each line has the name of a peer and its limit of the data.
 pub(crate) const LIMITS: &str = "limits";
@@ -106,7 +108,7 @@ pub(super) fn is_harmless(entry: &fs::DirEntry, is_etcd: bool) -> bool {
 }
 
 /// Reads a JSON file, or returns `None` if it is missing. Fails if the file's format is newer than `known`.
-pub(super) fn read_json<T: DeserializeOwned>(file: &Path, known: u32) -> Result<Option<T>, DataDirError> {
+pub(crate) fn read_json<T: DeserializeOwned>(file: &Path, known: u32) -> Result<Option<T>, DataDirError> {
     /// The only field that all format versions are guaranteed to have.
     #[derive(Deserialize)]
     struct Format {
@@ -152,7 +154,7 @@ pub(super) fn sync(dir: &Path) -> Result<(), DataDirError> {
 }
 
 /// Writes a file atomically and durably. The callback `content` gets the metadata of the new file, and returns the bytes to write.
-pub(super) fn write_durably(
+pub(crate) fn write_durably(
     dir: &Path,
     name: &str,
     content: impl FnOnce(&Metadata) -> Vec<u8>,

@@ -23,9 +23,11 @@ pub struct Config {
     pub advertise: Option<String>,
     /// Accept peers with other settings.
     pub change_settings: bool,
+    /// Start with other nodes, even if they may lack acknowledged writes.
+    pub accept_loss: bool,
     /// Delay of outgoing messages, for experiments.
     pub delay: Duration,
-    /// The web origins that may write.
+    /// The web origins that may read and write. `*` stands for all.
     pub allow_origin: Vec<String>,
     /// The limit of the store, instead of the one that follows from the memory.
     pub max_data: Option<u64>,

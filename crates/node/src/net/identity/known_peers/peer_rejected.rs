@@ -83,6 +83,11 @@ impl PeerRejected {
                     String::new()
                 }
             ),
+            Self::Emptied { me, peer, .. } if membership == Membership::Replicated => format!(
+                "{peer} has a new, empty data directory. It rejoins by itself once all nodes run and the others have a leader. If they \
+                 cannot elect one, keep the data directory of {me}, and {}",
+                names.lost_directory()
+            ),
             Self::Emptied { me, peer, cluster } => format!(
                 "{peer} has a new, empty data directory, and {me} has data{}. Keep the data directory of {me}, and {}",
                 cluster.map(|cluster| format!(" of cluster {cluster}")).unwrap_or_default(),

@@ -1,0 +1,71 @@
+//! Tests of a change of the nodes or the rule of `replica-node`, between a stop and a start of all nodes.
+
+use crate::common::cluster::status;
+use crate::common::replicas::Replicas;
+use crate::common::{eventually, run};
+
+/// Stops the first `count` nodes, and starts `new_count`.
+fn restart_as(replicas: &mut Replicas, count: usize, new_count: usize) {
+    (0..count).for_each(|number| replicas.kill(number));
+    replicas.resize(new_count);
+    (0..new_count).for_each(|number| replicas.start(number));
+}
+
+#[test]
+fn cluster_grows_and_shrinks_with_its_writes() {
+    let mut replicas = Replicas::of(1, &[]);
+    for (count, new_count) in [(1, 3), (3, 2)] {
+        replicas.put_at_leader(&format!("of{count}"), "1");
+        replicas.wait_same();
+        restart_as(&mut replicas, count, new_count);
+    }
+    replicas.put_at_leader("of2", "1");
+    ["of1", "of3", "of2"].into_iter().for_each(|key| replicas.wait_for(1, key, Some("1")));
+}
+
+#[test]
+fn votes_begin_only_with_the_node_that_has_the_last_write() {
+    let mut replicas = Replicas::of_three(&["--rule", "lowest"]);
+    replicas.put(0, "a", "1");
+    replicas.wait_same();
+    (1..3).for_each(|number| replicas.kill(number));
+    replicas.put(0, "last", "1");
+    replicas.set_flags(&[]);
+    run(replicas.command(1)).expect(5).expect_stderr(&["stop all nodes", "pass --rule lowest --replication async"]);
+    replicas.kill(0);
+    (1..3).for_each(|number| replicas.start(number));
+    eventually("that it waits", || {
+        let health = status(replicas.addr(1)).map_err(|error| error.to_string())?["health"].to_string();
+        if health.ends_with("Start node-1\"") { Ok(()) } else { Err(health) }
+    });
+    replicas.start(0);
+    replicas.put_at_leader("b", "2");
+    (0..3).for_each(|number| replicas.wait_for(number, "last", Some("1")));
+}
+
+#[test]
+fn change_without_enough_old_directories_must_be_accepted() {
+    let mut replicas = Replicas::of_three(&[]);
+    replicas.put(0, "a", "1");
+    replicas.wait_same();
+    (0..3).for_each(|number| replicas.kill(number));
+    replicas.wipe(1);
+    replicas.resize(2);
+    replicas.start(1);
+    run(replicas.command(0)).expect(6).expect_stderr(&["needs 2 of them", "has only node-1", "--accept-loss"]);
+    replicas.set_flags(&["--accept-loss"]);
+    replicas.start(0);
+    replicas.wait_for(1, "a", Some("1"));
+}
+
+#[test]
+fn mistyped_list_changes_nothing() {
+    let mut replicas = Replicas::of_three(&[]);
+    replicas.put(0, "a", "1");
+    replicas.kill(2);
+    let mut command = replicas.command(2);
+    command.args(["--peer", "node-4=127.0.0.1:9"]);
+    run(command).expect(5).expect_stderr(&["nodes is 3 there and 4 here"]);
+    replicas.start(2);
+    replicas.wait_for(2, "a", Some("1"));
+}
