@@ -106,12 +106,13 @@ row() {
     [ -n "${MUTANTS_NAMED:-}" ] || FIRST=1 # the model checker is slow, and cannot change the result for a detected bug
     case $mutant in
         bully_*) instrument model "$MUTANTS_OUT/protocols" --nocapture bully_model:: ;;
-        dht_* | merge_* | plan_* | replica_* | sync_* | watch_* | refused_after_proposal) ;;
+        replica_*) instrument model "$MUTANTS_OUT/protocols" --nocapture replica_model:: ;;
+        dht_* | merge_* | plan_* | sync_* | watch_* | refused_after_proposal) ;;
         timeouts_ignore_* | only_whole_* | slow_chunk_* | pace_*) ;; # the model checker has no time
         # The model checker has no store of data format 3. Its place is taken by the comparison with the store's model.
         txn_* | history_* | compaction_* | lease_*) instrument model "$MUTANTS_OUT/netbelt_sim" store:: ;;
         lock_* | follower_answers_* | commit_not_announced* | lost_write_*) ;;
-        *) instrument model "$MUTANTS_OUT/protocols" --nocapture --skip bully_model:: model:: ;;
+        *) instrument model "$MUTANTS_OUT/protocols" --nocapture --skip _model:: model:: ;;
     esac
     echo "$row | $cell |" >"$MUTANTS_OUT/$mutant.row"
     [ "$caught" = yes ] || echo "$mutant" >>"$MUTANTS_OUT/survivors"

@@ -5,6 +5,7 @@ mod conformance;
 mod fuzz;
 mod model;
 mod recorded;
+mod replica_model;
 mod simulation;
 
 use std::path::{Path, PathBuf};
