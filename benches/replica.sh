@@ -22,7 +22,7 @@ start_replica() {
     for number in 1 2; do
         other=$((3 - number))
         spawn "$(executable "$server")" --id "n$number" --listen "127.0.0.1:$((port + number - 1))" \
-            --peer "n$other=127.0.0.1:$((port + other - 1))" --replication "$mode" --data-dir "$dir/data/$number"
+            --peer "n$other=127.0.0.1:$((port + other - 1))" --rule vote --replication "$mode" --data-dir "$dir/data/$number"
     done
     await curl -sf "http://127.0.0.1:$port/leader"
     await has_follower

@@ -94,8 +94,8 @@ show "bully-elect wait ${bully}1 --leader 3 --timeout 1m" '^3$'
 show "kill -9 \$! && bully-elect wait ${bully}1 --leader 2 --timeout 1m" '^2$'
 show 'kill $(cat b1.pid b2.pid); unset PEER_IDS'
 
-step "replica-node: a partition makes two leaders, and the write that loses is saved"
-show "netbelt cluster --kind replica up -q --port ${replica#*:}1 -- --heartbeat 100ms --election-timeout 1s" '^3 nodes'
+step "replica-node --rule lowest: a partition makes two leaders, and the write that loses is saved"
+show "netbelt cluster --kind replica up -q --port ${replica#*:}1 -- --rule lowest --heartbeat 100ms --election-timeout 1s" '^3 nodes'
 show 'netbelt cluster cut n1'
 show_when 'netbelt cluster leader' '^n1 n[23]$'
 second=$(sed 's/.*n//' .output)

@@ -25,14 +25,14 @@ status)
 up)
     # shellcheck disable=SC2086  # they are words
     [ -z "${REPLICA_RULE:-}${REPLICA_MODE:-}${REPLICA_HEARTBEAT:-}${REPLICA_TIMEOUT:-}${REPLICA_FLAGS:-}" ] ||
-        set -- "$@" -- --rule "${REPLICA_RULE:-lowest}" --replication "${REPLICA_MODE:-async}" \
+        set -- "$@" -- ${REPLICA_RULE:+--rule "$REPLICA_RULE"} ${REPLICA_MODE:+--replication "$REPLICA_MODE"} \
             ${REPLICA_HEARTBEAT:+--heartbeat "$REPLICA_HEARTBEAT"} ${REPLICA_TIMEOUT:+--election-timeout "$REPLICA_TIMEOUT"} ${REPLICA_FLAGS:-}
     ;;
 -h | --help | help)
     cat <<'END'
 `up` passes these variables to all nodes, and the cluster keeps them:
-  REPLICA_RULE       lowest | highest | vote                  (default: lowest)
-  REPLICA_MODE       async | semi-sync | sync                 (default: async)
+  REPLICA_RULE       vote | lowest | highest                  (default: vote)
+  REPLICA_MODE       async | semi-sync | sync                 (default: semi-sync, or async without votes)
   REPLICA_HEARTBEAT  time between heartbeats, such as 100ms   (default: 2s)
   REPLICA_TIMEOUT    election timeout, such as 400ms..500ms   (default: 6s..7.5s)
   REPLICA_FLAGS      more options, such as '--replication-delay 100ms'

@@ -13,9 +13,10 @@ rounds=${ROUNDS:-3}
 shortest=${TIMEOUT_MS:-400}
 random=${shortest}ms..$((shortest * 5 / 4))ms
 
-# failovers FILE TIMEOUT COUNT: kills the leader COUNT times, and appends each new leader, its term and the failover time to FILE.
+# failovers FILE TIMEOUT COUNT: kills the leader COUNT times, and appends each new leader, its term and the failover time to FILE. With
+# async, the followers wait for their timeouts. With semi-sync, they would stand at once, in the order of their IDs.
 failovers() {
-    show_up vote semi-sync "$2"
+    show_up vote async "$2"
     show_function kill_leader 'id=$(netbelt cluster kill leader | cut -d " " -f 2); start=$(jq -n now)'
     show_function await_leader 'until curl -fs "$all/leader" | grep term >new; do sleep 0.01; done'
     show_function report 'jq -c ".ms = ((now - $start) * 1000 | round)" new'

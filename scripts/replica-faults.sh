@@ -104,7 +104,7 @@ show 'netbelt cluster destroy'
 answer "Two leaders acknowledged writes (split brain), and the log with the higher term wins. The old leader rolled back $(lines lost) of" \
     "the $(lines acknowledged) acknowledged writes, and saved them in its directory rejected/."
 
-step "The same partition: --rule vote --replication semi-sync"
+step "The same partition with the defaults: --rule vote --replication semi-sync"
 ask "A leader needs a majority, and a write needs two disks. What do the clients of the old leader get, and are writes lost?"
 partition vote semi-sync
 assert "no acknowledged write is lost" [ ! -s lost ]

@@ -79,5 +79,6 @@ write_and_read "$read_after"
 assert "no read with ?after= is stale" [ "$stale" -eq 0 ]
 show 'netbelt cluster destroy'
 answer "A write waits for a round trip: $write_ms ms instead of $async_ms ms. Without ?after=, a read can still be stale" \
-    "($semi_sync_stale of $rounds here), because a follower applies a write only after the leader has announced its commit."
+    "($semi_sync_stale of $rounds here), because a follower applies a write only after the leader has announced its commit. It waits" \
+    "only 50 ms for that."
 verdict

@@ -21,18 +21,20 @@ end_replicas() {
     rm -rf "$work"
 }
 
+size=${NODES:-3}
+members=$(seq -f n%g "$size" | xargs)
 replicas() { "$root/scripts/replica-cluster.sh" "$@"; }
-# fresh NAME RULE MODE TIMEOUT: stops the previous cluster, and starts three nodes without data. The heartbeat interval is a quarter
-# of TIMEOUT. The default times are too slow for a script.
+# fresh NAME RULE MODE TIMEOUT: stops the previous cluster, and starts the `members` without data. The heartbeat interval is a
+# quarter of TIMEOUT. The default times are too slow for a script.
 fresh() {
     if [ -n "$REPLICA_DIR" ]; then
         replicas down
-        port=$((port + 3))
+        port=$((port + size))
     fi
     REPLICA_DIR=$work/$1 REPLICA_RULE=$2 REPLICA_MODE=$3 REPLICA_TIMEOUT=$4
     REPLICA_HEARTBEAT=$((${4%%ms*} / 4))ms REPLICA_FLAGS='' REPLICA_PORT=$port
     export REPLICA_DIR REPLICA_RULE REPLICA_MODE REPLICA_TIMEOUT REPLICA_HEARTBEAT REPLICA_FLAGS REPLICA_PORT
-    replicas up 3
+    replicas up "$size"
 }
 
 # is JQ-EXPRESSION: succeeds if the expression is true for the JSON on stdin. (`jq -e` would also succeed for empty input.)
@@ -61,25 +63,26 @@ leader() {
     eventually find_leader || fail "there is no leader"
     echo "$found_leader"
 }
-find_leader() { found_leader=$(leader_among n1 n2 n3); }
+# shellcheck disable=SC2086  # they are words
+find_leader() { found_leader=$(leader_among $members); }
 lines() { wc -l <"$1" | tr -d ' '; }
 
 # Collects the rolled-back writes of all nodes (their rejected/ directories) in $work/rejected.
 rejected() {
-    for member in n1 n2 n3; do
+    for member in $members; do
         "$NETBELT_BIN/replica-node" rejected "$REPLICA_DIR/$member" --json
     done >"$work/rejected"
 }
 
-# Succeeds if the leader's /verify finds that both followers have the same data as the leader.
+# Succeeds if the leader's /verify finds that all followers have the same data as the leader.
 all_same() {
-    leader=$(leader) && ask_of "$leader" /verify -X POST | is '.same and .complete and (.followers | length == 2)'
+    leader=$(leader) && ask_of "$leader" /verify -X POST | is ".same and .complete and (.followers | length == $size - 1)"
 }
-# Succeeds if all three nodes have the same data and the same offset.
+# Succeeds if all nodes have the same data and the same offset.
 converged() { all_same && same_offsets; }
 same_offsets() {
-    curl -s --max-time 10 "http://127.0.0.1:[$port-$((port + 2))]/status" |
-        is '[., inputs | [.offset, .totalKeys]] | length == 3 and (unique | length == 1)'
+    curl -s --max-time 10 "http://127.0.0.1:[$port-$((port + size - 1))]/status" |
+        is "[., inputs | [.offset, .totalKeys]] | length == $size and (unique | length == 1)"
 }
 
 # Begins an exercise. Its commands reach all three nodes through $all, which curl expands.
