@@ -1,6 +1,6 @@
 #!/bin/sh
-# Bully exercise 1: the leader of three bully-elect processes fails and returns, and only the leader runs a job. With --quorum, a minority
-# elects no leader. Needs curl.
+# Bully exercise 1: the leader of three bully-elect processes fails and returns, and only the leader runs a job. A minority elects no
+# leader. Needs curl.
 # shellcheck disable=SC2016,SC2154  # `show` evaluates the command lines, which set variables
 set -eu
 name=bully-demo
@@ -17,7 +17,7 @@ echo "This exercise needs curl."
 explain_pasting
 
 start() {
-    show_wrapped "bully-elect --id $1 --listen \$n$1 --quorum --heartbeat 100ms --timeout 1s --grace 300ms --cut" \
+    show_wrapped "bully-elect --id $1 --listen \$n$1 --heartbeat 100ms --timeout 1s --grace 300ms --cut" \
         "-- sh job.sh >>job.log 2>$1.log & pid$1=\$!"
 }
 # takes_over ID: waits until this node leads and runs the job.
@@ -63,7 +63,7 @@ takes_over 2
 steps_down
 show "curl -fsS -d '{\"peers\":[]}' \$n3/cut"
 takes_over 3
-answer "With --quorum, the leadership is a lease, which expires unless a majority acknowledges the heartbeats. Nodes 1 and 2 are a" \
+answer "The leadership is a lease, which expires unless a majority acknowledges the heartbeats. Nodes 1 and 2 are a" \
     "majority, so node 2 leads until the partition heals."
 
 step "The leader is paused"

@@ -10,14 +10,14 @@ begin_demo bully-elect
 explain_pasting
 
 step "Three nodes run, but no message arrives"
-ask "With --loss 1, the nodes drop every message between them. How many nodes lead?"
+ask "The nodes run the classic algorithm, and drop every message between them. How many nodes lead?"
 show_addresses 3
 show 'export PEER_IDS=1=$n1,2=$n2,3=$n3'
-for id in 1 2 3; do show "bully-elect --id $id --listen \$n$id --loss 1 >$id.log 2>&1 & pid$id=\$!"; done
+for id in 1 2 3; do show "bully-elect --id $id --listen \$n$id --no-quorum --loss 1 >$id.log 2>&1 & pid$id=\$!"; done
 for id in 1 2 3; do show "bully-elect wait \$n$id --leader $id --timeout 1m" "^$id\$"; done
 show 'bully-elect status $n1 $n2 $n3' '' '*'
 answer "All three: a split brain. A node leads if no higher node responds, and a timeout cannot distinguish a crash from lost messages." \
-    "With --quorum, a leader needs a majority, so none of these nodes would lead."
+    "Without --no-quorum, a leader needs a majority, so none of these nodes would lead."
 
 step "Clean up"
 show 'kill $pid1 $pid2 $pid3 && wait $pid1 $pid2 $pid3; unset PEER_IDS'

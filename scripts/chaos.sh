@@ -58,7 +58,7 @@ electors() {
     restart)
         # shellcheck disable=SC2016  # the service's shell expands it
         "$NETBELT_BIN/bully-elect" --id "${2#n}" --listen "127.0.0.1:$((port + ${2#n} - 1))" --data-dir "$work/$2.bully" \
-            --peer "1=127.0.0.1:$port,2=127.0.0.1:$((port + 1)),3=127.0.0.1:$((port + 2))" --quorum --restart --cut \
+            --peer "1=127.0.0.1:$port,2=127.0.0.1:$((port + 1)),3=127.0.0.1:$((port + 2))" --restart --cut \
             -- sh -c 'while [ -e "$0" ]; do sleep 0.2; done; exit 1' "$work/database" >>"$work/$2.log" 2>&1 &
         echo $! >"$work/$2.pid"
         eventually ask_of "$2" /livez || fail "$2 does not start: $(tail -n 1 "$work/$2.log")"

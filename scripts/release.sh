@@ -78,6 +78,7 @@ stage_common() {
     cp "$root"/systemd/user/*.service "$to/lib/systemd/user"
     cp -R "$root/systemd/sysusers.d" "$to/lib"
     install -D -m 644 -t "$to/share/netbelt/schemas" "$root"/schemas/*.json
+    install -m 755 -t "$to/share/netbelt" "$root/scripts/floating-address.sh"
     "$root/scripts/generate/manual.sh" "$doc"
     "$root/scripts/generate/notices.sh" netbelt >"$doc/THIRD-PARTY"
     gzip -9n "$doc/THIRD-PARTY"

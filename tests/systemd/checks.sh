@@ -39,7 +39,7 @@ configure_nodes() {
     raft-node keygen --out /etc/netbelt/belt.key >/dev/null
     printf '%s\n' NODE_ID=n1 LISTEN=127.0.0.1:7001 >/etc/netbelt/raft-node.env
     printf '%s\n' NODE_ID=n1 LISTEN=127.0.0.1:7002 >/etc/netbelt/replica-node.env
-    printf '%s\n' NODE_ID=1 LISTEN=127.0.0.1:7003 'ARGUMENTS=-- sleep infinity' >/etc/netbelt/bully-elect.env
+    printf '%s\n' NODE_ID=1 LISTEN=127.0.0.1:7003 'ARGUMENTS=--quorum -- sleep infinity' >/etc/netbelt/bully-elect.env
     echo 'ARGUMENTS=--listen 127.0.0.1:7004' >/etc/netbelt/dht-node.env
 }
 start_store() { systemctl start raft-node && ctl set colour green; }

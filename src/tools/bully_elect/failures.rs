@@ -26,6 +26,8 @@ pub(super) struct Failures {
     /// The number of [pardons](super::pardon) since the last healthy run or passed probation.
     pardons: u64,
     pardoned_at: Option<Instant>,
+    /// True if a failed check, and not the count, has made this node a standby.
+    is_ended_by_check: bool,
     command_file: String,
     status: watch::Sender<FailedRuns>,
 }
@@ -40,6 +42,7 @@ impl Failures {
             limit: if restarts { 3 } else { 2 },
             pardons: 0,
             pardoned_at: None,
+            is_ended_by_check: false,
             command_file: format!("{COMMAND_PREFIX}{hash:016x}"),
             status: watch::Sender::default(),
         }
@@ -94,11 +97,28 @@ impl Failures {
         self.pardons
     }
 
-    pub(super) fn add(&mut self, now: Instant) {
+    pub(super) fn set_check_failure(&self, why: Option<String>) {
+        self.status.send_modify(|status| status.check_failure = why);
+    }
+
+    /// Makes this node a standby at once, because the command has failed its check.
+    pub(super) fn add_failed_check(&mut self, now: Instant) {
+        self.end_probation(now);
+        self.count = self.limit.max(self.count + 1);
+        self.is_ended_by_check = true;
+        self.publish();
+    }
+
+    fn end_probation(&mut self, now: Instant) {
         if self.pardoned_at.take().is_some_and(|at| now - at > PROBATION) {
             self.pardons = 0;
         }
+    }
+
+    pub(super) fn add(&mut self, now: Instant) {
+        self.end_probation(now);
         self.count += 1;
+        self.is_ended_by_check = false;
         self.publish();
     }
 
@@ -114,19 +134,23 @@ impl Failures {
         self.count = 0;
         self.pardons += 1;
         self.pardoned_at = Some(now);
+        self.set_check_failure(None);
         self.publish();
     }
 
     fn publish(&self) {
         // The first healthy run of a leader shows whether the cause was shared. An earlier restart may interrupt that run for nothing.
         let warning = self.keeps_failing().then(|| {
+            let what = if self.is_ended_by_check { "its check".to_owned() } else { format!("in its last {} runs", self.count) };
             format!(
-                "the command has failed in its last {} runs here, so this node leads only if no other node runs it. Fix the cause, and restart this running node only if it still warns after the command has worked on the leader for over a minute",
-                self.count
+                "the command has failed {what} here, so this node leads only if no other node runs it. Fix the cause, and restart this running node only if it still warns after the command has worked on the leader for over a minute"
             )
         });
         let warning = warning.inspect(|warning| tracing::warn!("{warning}"));
-        self.status.send_replace(FailedRuns { count: Some(self.count), warning });
+        self.status.send_modify(|status| {
+            status.count = Some(self.count);
+            status.warning = warning;
+        });
     }
 }
 

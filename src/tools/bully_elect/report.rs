@@ -49,6 +49,7 @@ impl Reporter {
                 });
                 self.print(json, || format!("node {id} steps down, term {} ({reason})", term.0));
             }
+            Event::Handover { .. } => {} // the supervisor reports it when the command gets its signal
             Event::PeerDown { peer } => {
                 self.print(json!({ "event": "peer_down", "peer": peer.0 }), || format!("node {peer} is down"));
             }
@@ -64,6 +65,14 @@ impl Reporter {
                 let json = json!({ "event": "command_started", "term": term, "pid": pid });
                 self.print(json, || format!("command started, term {term}, process {pid}"));
             }
+            Report::Stopping => {
+                let json = json!({ "event": "command_stopping", "term": term });
+                self.print(json, || format!("command stopping for a handover, term {term}"));
+            }
+            Report::CheckFailed { why, in_a_row } => {
+                let json = json!({ "event": "check_failed", "term": term, "failures": in_a_row, "message": why });
+                self.print(json, || format!("check failed ({in_a_row} in a row), term {term}: {why}"));
+            }
             Report::Ended { exit, by } => self.command_ended(term, exit, by),
         }
     }
@@ -73,6 +82,7 @@ impl Reporter {
             EndedBy::Itself => ("itself", "itself"),
             EndedBy::Elector => ("elector", "bully-elect"),
             EndedBy::Guard => ("guard", "its guard"),
+            EndedBy::Check => ("check", "its check"),
         };
         let (code, signal, how) = match exit {
             Some(CommandExit::Code(code)) => (Some(code), None, format!("exit code {code}")),

@@ -3,10 +3,10 @@
 use netbelt_node::node::bully::{self, Config};
 use netbelt_node::node::{Error, Site};
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio_util::sync::CancellationToken;
 
 use super::args::{Args, NAME};
 use super::failures::Failures;
-use super::guard::command_spec;
 use super::report::Reporter;
 use super::standby::Standby;
 use super::supervisor::{Supervisor, SupervisorContext};
@@ -17,9 +17,14 @@ use crate::tools::guard::check_program;
 use crate::tools::node::{Listen, node_failure};
 use netbelt_node::http::bully::name_of;
 
+/// Allows for the elections that a node has missed.
+const UNSEEN_TERMS: u64 = 1000;
+
 /// Runs a node until it receives a stop signal or its command exits.
 pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let stop = signals::stop_token()?;
+    // A node serves its peers and clients during a planned handover, so only the end of the supervisor or a failure shuts it down.
+    let shutdown = CancellationToken::new();
     args.check()?;
     if let Some(program) = args.command.first() {
         check_program(program)?; // a node that cannot run the command must not be elected
@@ -41,7 +46,8 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     };
     let site = listen.site((Some(name_of(args.id)), args.data_dir()), "PEER_IDS", &stop, refuse_exposed).await?;
     let Args { moved, peers_have_no_data, grace, .. } = args;
-    let (addr, mut site) = (site.addr, Site { moved, peers_have_no_data, may_cut: args.cut, ..site });
+    let (addr, mut site) =
+        (site.addr, Site { moved, peers_have_no_data, may_cut: args.cut, stop: shutdown.clone(), ..site });
     args.security.apply(&mut site)?;
     // If the leader runs a command, stdout is reserved for that command and events go to stderr. JSON events always go to stdout.
     let output = if args.command.is_empty() { output } else { &output.beside(args.common.quiet) };
@@ -57,19 +63,23 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         machine: args.config(),
         has_fixed_timeout: args.timeout.is_some(),
         peers,
-        first_term: Term(args.first_term),
+        stores_votes: args.stores_votes(),
+        first_term: Term(args.first_term.unwrap_or(0)),
         faults: (args.delay, args.loss),
         command,
         failed_runs: failures.subscribe(),
     };
     let standby = Standby::new(&config.machine, config.peers.clone(), site.keyring.as_ref());
+    let has_classic_peer = standby.has_classic_peer();
     let printer = reporter.clone();
     let on_event = Box::new(move |event: Event, last_term: Term| {
         printer.event(&event, last_term);
         let _ = to_supervisor.send(event); // fails only if the supervisor has stopped
     });
     let (supervising, supervised) = oneshot::channel::<()>();
+    let stop_supervisor = stop.clone();
     let on_stop = async move {
+        stop_supervisor.cancel();
         if tokio::time::timeout(grace + DRAIN, supervised).await.is_err() {
             tracing::error!("this node exits although its command still runs: the guard will end the command");
         }
@@ -79,20 +89,27 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
 
     let printer = reporter.clone();
     let report = Box::new(move |term, report| printer.command(term, report));
-    let context = SupervisorContext { handle, epoch, events, report, command_state, stop: stop.clone() };
-    let supervisor = Supervisor::new(&args.config(), command_spec(&args), failures, standby, context);
+    let context = SupervisorContext { handle, epoch, events, report, command_state, stop, failed: shutdown.clone() };
+    let supervisor = Supervisor::new(&args, failures, standby, context);
     let (exit_sender, mut exit) = oneshot::channel();
     tokio::spawn(async move {
         let _ = exit_sender.send(supervisor.run().await); // the receiver is read after the shutdown
-        stop.cancel();
+        shutdown.cancel();
         drop(supervising);
     });
     let result = node.await;
-    if matches!(result, Err(Error::Refused { .. })) {
+    if result.is_err() {
         ready::forget(args.ready_file.as_deref());
     }
     reporter.events.finish().await;
-    result.map_err(failure)?;
+    match result {
+        Err(error @ Error::Refused { .. }) if !args.no_quorum && has_classic_peer.await => {
+            return Err(failure(error).remedy(
+                ". A peer runs without a quorum: stop all nodes before you start them with one, or pass --no-quorum to this node",
+            ));
+        }
+        result => result.map_err(failure)?,
+    }
     let Some((code, failures)) = exit.try_recv().ok().flatten() else { return Ok(()) };
     if args.others().next().is_some() {
         failures.store_in(&args.data_dir());
@@ -103,11 +120,12 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
 fn failure(error: Error) -> Failure {
     let Error::OtherMembers { dir, stored, given, term } = error else { return node_failure(error) };
     Failure::local(format!(
-        "{} belongs to the nodes {}, but {} and --id name {}. With --quorum the nodes must stay the same: name the nodes of the \
-         directory, or start a new cluster with terms above {term} (see docs/bully-elect.md)",
+        "{} belongs to the nodes {}, and {} and --id name {}, which is no majority of the old nodes with their directories. Keep more \
+         of them; or, to accept that the others may run the command too, start all nodes with empty directories and --first-term {}",
         dir.display(),
         stored.join(", "),
         origin::name("--peer", "PEER_IDS"),
         given.join(", "),
+        term.saturating_add(UNSEEN_TERMS),
     ))
 }

@@ -41,6 +41,19 @@ impl Standby {
         }
     }
 
+    /// Asks the peers, and returns true if one runs without a quorum.
+    pub(super) fn has_classic_peer(&self) -> impl Future<Output = bool> + use<> {
+        let peers = self.peers.clone();
+        async move {
+            for (addr, client) in peers.values() {
+                if client.status(addr).await.is_ok_and(|status| status.json["quorum"] == false) {
+                    return true;
+                }
+            }
+            false
+        }
+    }
+
     pub(super) fn on_leader(&mut self, leader: Id) {
         (self.is_leader_idle, self.was_leader_healthy) = (false, false);
         if self.peers.contains_key(&leader) {

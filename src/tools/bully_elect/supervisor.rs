@@ -2,6 +2,8 @@
 //!
 //! Without a quorum, the election does not wait for the previous leader's command to exit. That command has a grace period in which to
 //! exit. A new leader therefore waits for the grace period, plus a margin for clock drift, before it starts its own command.
+//!
+//! In a planned handover, the node leads until the command has exited. A lease that ends meanwhile leaves the command only the grace period.
 
 use std::io;
 use std::ops::RangeInclusive;
@@ -9,15 +11,19 @@ use std::pin::pin;
 use std::time::Duration;
 
 use netbelt_base::backoff::Backoff;
+use netbelt_base::helpers::or_never;
 use netbelt_node::http::bully::CommandState;
 use netbelt_node::net::driver::{Handle, Stopped};
-use netbelt_protocols::bully::{Bully, Command, Config, Event, Id, RoleName, Term};
+use netbelt_protocols::bully::{Bully, Command, Event, Id, RoleName, Term};
 use netbelt_protocols::defaults::DRAIN;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::args::Args;
+use super::check::{CheckOptions, Checks, Verdict};
 use super::failures::{Failures, HEALTHY_RUN_TIME};
+use super::guard::command_spec;
 use super::standby::Standby;
 use crate::pool::guard::command::{CommandSpec, End, GuardedCommand, adopt_orphans};
 use crate::pool::guard::protocol::{CommandExit, Moment};
@@ -27,6 +33,8 @@ use crate::pool::guard::watchdog::ExecError;
 const RESTART_PAUSE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(30);
 /// A run of this length resets the restart backoff.
 const STABLE_RUN_TIME: Duration = Duration::from_secs(10);
+/// Interval at which a handover looks for processes that outlive the command's own process.
+const SURVIVOR_POLL: Duration = Duration::from_millis(40);
 
 /// Runs the command while this node is the leader.
 pub(super) struct Supervisor {
@@ -37,16 +45,30 @@ pub(super) struct Supervisor {
     start_delay: Duration,
     /// Time that a stopping leader waits for another node to take over.
     handover_timeout: Duration,
+    /// Time that the command has to exit in a planned handover.
+    stop_timeout: Duration,
+    check: CheckOptions,
     lease: watch::Receiver<Lease>,
     failures: Failures,
     standby: Standby,
     node: SupervisorContext,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Report {
-    Started { pid: i32 },
-    Ended { exit: Option<CommandExit>, by: EndedBy },
+    Started {
+        pid: i32,
+    },
+    /// A planned handover has begun.
+    Stopping,
+    CheckFailed {
+        why: String,
+        in_a_row: u32,
+    },
+    Ended {
+        exit: Option<CommandExit>,
+        by: EndedBy,
+    },
 }
 
 /// The process that caused a command to exit.
@@ -58,6 +80,8 @@ pub(super) enum EndedBy {
     Elector,
     /// The guard process (a watchdog) terminated the command, because the leader's lease was not renewed in time.
     Guard,
+    /// The node terminated the command, because it failed its check.
+    Check,
 }
 
 /// The term of this leader and the time at which its lease ends. `None` if this node is not the leader.
@@ -71,6 +95,9 @@ enum EndReason {
     /// The node is the leader of a new term, so the command must restart with the new fencing token.
     NewTerm(Term),
     Command(End),
+    FailedCheck,
+    /// A higher-ranked node waits to take over.
+    Handover,
     /// The node is shutting down.
     Stopped,
 }
@@ -101,7 +128,10 @@ pub(super) struct SupervisorContext {
     pub(super) report: Box<dyn Fn(u64, Report) + Send + Sync>,
     /// Publishes the state of the running command to the HTTP API.
     pub(super) command_state: watch::Sender<Option<CommandState>>,
+    /// Cancelled by a stop signal, and together with `failed`.
     pub(super) stop: CancellationToken,
+    /// Cancelled if the node fails, so that it cannot lead during a planned handover.
+    pub(super) failed: CancellationToken,
 }
 
 impl SupervisorContext {
@@ -112,13 +142,8 @@ impl SupervisorContext {
 }
 
 impl Supervisor {
-    pub(super) fn new(
-        config: &Config,
-        spec: Option<CommandSpec>,
-        failures: Failures,
-        standby: Standby,
-        node: SupervisorContext,
-    ) -> Self {
+    pub(super) fn new(args: &Args, failures: Failures, standby: Standby, node: SupervisorContext) -> Self {
+        let (config, spec) = (args.config(), command_spec(args));
         spec.iter().for_each(CommandSpec::warn_of_survivors);
         let (lease, adopts_orphans) = (config.lease(), spec.is_some() && adopt_orphans());
         let (lease_sender, lease_receiver) = watch::channel(None);
@@ -148,6 +173,8 @@ impl Supervisor {
             adopts_orphans,
             start_delay,
             handover_timeout,
+            stop_timeout: args.stop_timeout,
+            check: args.check.clone(),
             lease: lease_receiver,
             failures,
             standby,
@@ -194,6 +221,20 @@ impl Supervisor {
                     EndReason::SteppedDown => {
                         self.notify_command_ended().await;
                         continue 'idle;
+                    }
+                    EndReason::Handover => {
+                        let _: Result<(), Stopped> = self.node.handle.request(Command::Yield { term }).await;
+                        self.notify_command_ended().await;
+                        continue 'idle;
+                    }
+                    EndReason::FailedCheck => {
+                        self.failures.add_failed_check(Instant::now());
+                        if self.node.handle.inspect(has_live_peer).await.ok()? {
+                            self.give_up_leadership().await;
+                            continue 'idle;
+                        }
+                        restarts.plan(Instant::now());
+                        continue;
                     }
                     EndReason::NewTerm(newer) => {
                         term = newer;
@@ -269,7 +310,7 @@ impl Supervisor {
                     self.rest_if_failing().await;
                 }
                 Event::StepDown { .. } => self.notify_command_ended().await,
-                Event::Election { .. } | Event::PeerDown { .. } | Event::PeerUp { .. } => {}
+                Event::Handover { .. } | Event::Election { .. } | Event::PeerDown { .. } | Event::PeerUp { .. } => {}
             }
         }
     }
@@ -312,53 +353,116 @@ impl Supervisor {
                 return EndReason::Command(End::GuardFailed);
             }
         };
-        let mut has_started = false;
-        let mut is_healthy = false;
-        let why = loop {
-            tokio::select! {
-                biased;
-                why = interrupted(self.id, &mut self.node, term) => break why,
-                until = renewed(&mut self.lease, term) => match until {
-                    Ok(until) => running.renew_lease(until),
-                    Err(why) => break why,
-                },
-                () = tokio::time::sleep_until(start_at + HEALTHY_RUN_TIME), if !is_healthy => {
-                    is_healthy = true;
-                    self.failures.clear();
-                }
-                event = running.next() => match event {
-                    Ok(pid) => {
-                        has_started = true;
-                        self.node.command_state.send_replace(Some(CommandState { pid, term: term.0 }));
-                        (self.node.report)(term.0, Report::Started { pid });
-                    }
-                    Err(end) => break EndReason::Command(end),
-                },
-            }
-        };
+        let why = self.watch_command(&mut running, term, start_at).await;
+        let has_started = self.node.command_state.borrow().is_some();
+        if has_started && matches!(why, EndReason::Handover | EndReason::Stopped) {
+            self.drain(&mut running, term).await;
+        }
         let exit = running.terminate().await;
         self.node.command_state.send_replace(None);
         if has_started {
             let by = match why {
                 EndReason::Command(End::Exited(_)) => EndedBy::Itself,
                 EndReason::Command(End::LeaseExpired) => EndedBy::Guard,
-                EndReason::Command(End::ExecFailed(_) | End::GuardFailed) => EndedBy::Elector,
-                EndReason::SteppedDown | EndReason::NewTerm(_) | EndReason::Stopped => EndedBy::Elector,
+                EndReason::FailedCheck => EndedBy::Check,
+                EndReason::Command(End::ExecFailed(_) | End::GuardFailed)
+                | EndReason::SteppedDown
+                | EndReason::NewTerm(_)
+                | EndReason::Handover
+                | EndReason::Stopped => EndedBy::Elector,
             };
             (self.node.report)(term.0, Report::Ended { exit, by });
         }
         why
     }
+
+    /// Renews the command's lease and checks the command, until there is a reason to end it.
+    async fn watch_command(&mut self, running: &mut GuardedCommand, term: Term, start_at: Instant) -> EndReason {
+        let mut checks = Checks::new(self.check.clone(), Instant::now());
+        let mut is_healthy = false;
+        loop {
+            let is_passing = checks.is_passing();
+            tokio::select! {
+                biased;
+                why = interrupted(self.id, &mut self.node, term) => return why,
+                until = renewed(&mut self.lease, term) => match until {
+                    Ok(until) => running.renew_lease(until),
+                    Err(why) => return why,
+                },
+                () = tokio::time::sleep_until(start_at + HEALTHY_RUN_TIME), if !is_healthy && is_passing => {
+                    is_healthy = true;
+                    self.failures.clear();
+                }
+                event = running.next() => match event {
+                    Ok(pid) => {
+                        self.node.command_state.send_replace(Some(CommandState { pid, term: term.0 }));
+                        (self.node.report)(term.0, Report::Started { pid });
+                    }
+                    Err(end) => return EndReason::Command(end),
+                },
+                verdict = checks.next() => match verdict {
+                    None => checks.start(running),
+                    Some(Verdict::Passed) => self.failures.set_check_failure(None),
+                    Some(Verdict::Excused) => {}
+                    Some(Verdict::Failed { why, in_a_row, is_final }) => {
+                        self.failures.set_check_failure(Some(why.clone()));
+                        (self.node.report)(term.0, Report::CheckFailed { why, in_a_row });
+                        if is_final {
+                            return EndReason::FailedCheck;
+                        }
+                    }
+                },
+            }
+        }
+    }
+
+    /// Sends SIGTERM to the command, and renews its lease until all its processes have exited. Returns earlier if the lease ends, the
+    /// node fails, or `stop_timeout` has passed.
+    async fn drain(&mut self, running: &mut GuardedCommand, term: Term) {
+        if self.stop_timeout.is_zero() || self.node.failed.is_cancelled() {
+            return;
+        }
+        (self.node.report)(term.0, Report::Stopping);
+        running.ask_to_exit();
+        let mut timeout = pin!(tokio::time::sleep(self.stop_timeout));
+        let mut next_scan = None;
+        loop {
+            tokio::select! {
+                biased;
+                () = self.node.failed.cancelled() => return,
+                until = renewed(&mut self.lease, term) => match until {
+                    Ok(until) => running.renew_lease(until),
+                    Err(_) => return,
+                },
+                event = running.next() => match event {
+                    Err(End::Exited(_)) => next_scan = Some(Instant::now()),
+                    Ok(_) | Err(End::LeaseExpired | End::ExecFailed(_) | End::GuardFailed) => return,
+                },
+                () = or_never(next_scan.map(tokio::time::sleep_until)) => {
+                    if !running.has_processes() {
+                        return;
+                    }
+                    next_scan = Some(Instant::now() + SURVIVOR_POLL);
+                }
+                () = &mut timeout => {
+                    let time = humantime::format_duration(self.stop_timeout);
+                    tracing::warn!("the command still runs {time} after SIGTERM: ending it. To wait longer, raise --stop-timeout");
+                    return;
+                }
+            }
+        }
+    }
 }
 
-/// Waits until the node stops, steps down, or becomes the leader of a term after `current`.
+/// Waits until the node stops, hands over, steps down, or becomes the leader of a term after `current`.
 async fn interrupted(id: Id, node: &mut SupervisorContext, current: Term) -> EndReason {
     while let Some(event) = node.next_event().await {
         match event {
             Event::StepDown { term, .. } if term >= current => return EndReason::SteppedDown,
+            Event::Handover { term } if term == current => return EndReason::Handover,
             Event::Leader { leader, term, .. } if leader == id && term > current => return EndReason::NewTerm(term),
             // Ignore events about other nodes, and late events about terms that have been handled already.
-            Event::StepDown { .. } | Event::Leader { .. } => {}
+            Event::StepDown { .. } | Event::Handover { .. } | Event::Leader { .. } => {}
             Event::Election { .. } | Event::PeerDown { .. } | Event::PeerUp { .. } => {}
         }
     }

@@ -24,10 +24,12 @@ fn nodes() -> [Node; 3] {
         command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json"]).current_dir(&dir);
         Node { server: Server::start(command), id, client, _dir: dir }
     };
+    let mut classic_elector = bully_elect();
+    classic_elector.arg("--no-quorum"); // its first term is 1
     [
         start(raft_node(), raft_ctl, json!("7")),
         start(replica_node(), replica_node, json!("7")),
-        start(bully_elect(), bully_elect, json!(7)),
+        start(classic_elector, bully_elect, json!(7)),
     ]
 }
 

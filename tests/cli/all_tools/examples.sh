@@ -124,8 +124,9 @@ replica_cluster() {
 }
 
 bully_cluster() {
-    for n in $(has /leader && echo 1 || echo 3 2 1); do
-        serve bully-elect --id "$n" --listen "127.0.0.1:710$n" --peer 1=127.0.0.1:7101,2=127.0.0.1:7102,3=127.0.0.1:7103
+    rule=$(has /leader && echo lowest || echo highest)
+    for n in 3 2 1; do
+        serve bully-elect --id "$n" --listen "127.0.0.1:710$n" --rule "$rule" --peer 1=127.0.0.1:7101,2=127.0.0.1:7102,3=127.0.0.1:7103
     done
     bully-elect wait 127.0.0.1:7101 --timeout 1m
 }

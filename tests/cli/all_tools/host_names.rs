@@ -137,8 +137,10 @@ fn loopback_only_node_warns_that_peers_cannot_reach_it() {
     // `replica-node` and `bully-elect` must also warn that their peer cannot reach them, because isolated replicas all become leaders. The
     // test gives both tools a peer address on which nothing listens. With the address of the `raft-node`, they would be rejected, and might
     // exit before they log the warning.
-    let other_tools =
-        [("replica", replica_node(), ("PEERS", "http://n1:7003")), ("2", bully_elect(), ("PEER_IDS", "1=n1:7003"))];
+    let other_tools = [
+        ("replica", replica_node(), ("PEERS", "http://n1:7003")),
+        ("2", bully_elect(), ("PEER_IDS", "1=n1:7003,3=n1:7004")),
+    ];
     for (name, mut command, (variable, peers)) in other_tools {
         command.arg("--json").env("NODE_ID", name).env("PORT", "7002").env(variable, peers).current_dir(dir.path());
         let node = Server::start(net.on(2, &command));

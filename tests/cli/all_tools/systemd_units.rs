@@ -40,6 +40,7 @@ fn bully_elect_unit_does_not_restrict_how_command_runs() {
         ("UMask", "the readers of the command's files"),
     ];
     assert_unset("systemd/bully-elect.service", &settings);
+    assert_unset("systemd/bully-elect@.service", &settings);
 }
 
 #[test]

@@ -16,7 +16,7 @@ use crate::pool::{finds_daemons, without_warning};
 /// Timing options with enough slack for a busy machine.
 const TIMES: [&str; 6] = ["--heartbeat", "150ms", "--timeout", "3s", "--grace", "600ms"];
 
-/// Timing options for a single node, which starts a new term if it stalls for the timeout.
+/// Timing options for a single node, whose guard must respond within the timeout.
 const LONG_TIMES: [&str; 6] = ["--heartbeat", "100ms", "--timeout", "5s", "--grace", "200ms"];
 /// The `--timeout` value in [`TIMES`].
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -168,7 +168,7 @@ enum Fault {
 
 /// Injects one fault per round and checks that two commands never run at once.
 ///
-/// `NETBELT_ROUNDS` sets the number of rounds; the default is one round per fault. With leases (`--quorum`), two commands at once always
+/// `NETBELT_ROUNDS` sets the number of rounds; the default is one round per fault. With leases (a quorum), two commands at once always
 /// fail the test. Without leases, they are tolerated in a round during which the test computer stalled.
 fn never_two_at_once(flags: &[&str], faults: &[Fault], check: fn(&[(u64, u64)])) {
     if !finds_daemons() || !has(&COMMAND_NEEDS) {
@@ -176,8 +176,8 @@ fn never_two_at_once(flags: &[&str], faults: &[Fault], check: fn(&[(u64, u64)]))
     }
     let seed = std::env::var("NETBELT_SEED").ok().map_or(1, |seed| seed.parse().expect("a number"));
     let rounds = std::env::var("NETBELT_ROUNDS").ok().map_or(faults.len(), |rounds| rounds.parse().expect("a number"));
-    let has_leases = flags.contains(&"--quorum");
-    let electors = Electors::of(3, &[&TIMES[..], flags].concat());
+    let has_leases = !flags.contains(&"--no-quorum");
+    let electors = Electors::of(3, &[&TIMES[..], &["--stop-timeout", "1s"], flags].concat());
     let (_programs, command) = write_command(electors.dir());
     let mut electors = electors.with_command(&[command.to_str().unwrap()]).started();
     let stall_meter = StallMeter::start();
@@ -260,16 +260,16 @@ fn assert_tokens_grow(instances: &[(u64, u64)]) {
 fn commands_never_overlap_in_quorum_mode() {
     use Fault::{Cut, End, Kill, KillCommand, KillGuard, Stop, StopGuard};
     let faults = [Kill, Stop, KillGuard, StopGuard, Cut, End, KillCommand];
-    never_two_at_once(&["--quorum"], &faults, assert_tokens_grow);
+    never_two_at_once(&[], &faults, assert_tokens_grow);
 }
 
-/// This test injects no partitions, because they allow two leaders without `--quorum`. Terms are not checked: they may repeat after a kill.
+/// This test injects no partitions, because they allow two leaders with `--no-quorum`. Terms are not checked: they may repeat after a kill.
 #[test]
 #[ignore = "slow"]
-fn commands_never_overlap_in_default_mode() {
+fn commands_never_overlap_in_classic_mode() {
     use Fault::{End, Kill, KillCommand, KillGuard, Stop, StopGuard};
     let faults = [Kill, Stop, KillGuard, StopGuard, End, KillCommand];
-    never_two_at_once(&[], &faults, |_| {});
+    never_two_at_once(&["--no-quorum"], &faults, |_| {});
 }
 
 #[test]
@@ -302,12 +302,12 @@ pub(super) fn single_elector(command: &[&str]) -> std::process::Command {
 fn node_forwards_exit_code_and_output_of_command() {
     let script = "echo \"$NETBELT_ID $NETBELT_LEADER $NETBELT_TERM\"; exit 42";
     let result = run(single_elector(&["sh", "-c", script])).expect(42);
-    assert_eq!(result.stdout, "7 7 1\n");
+    let term: u64 = result.stdout.strip_prefix("7 7 ").unwrap().trim_end().parse().unwrap();
     result.expect_stderr(&[
         "bully-elect 7 ready on 127.0.0.1:",
-        "7 leads, term 1",
+        &format!("7 leads, term {term}"),
         "command started",
-        "ended by itself, term 1: exit code 42",
+        &format!("ended by itself, term {term}: exit code 42"),
     ]);
     assert_eq!(run(single_elector(&["true"])).expect(0).stdout, "");
     let mut quiet = bully_elect();
@@ -370,7 +370,7 @@ fn command_fails_to_start_if_interpreter_is_missing() {
 
 #[test]
 fn leader_steps_down_if_its_command_cannot_start() {
-    let electors = Electors::of(2, &[&TIMES[..], &["--restart"]].concat());
+    let electors = Electors::of(2, &[&TIMES[..], &["--restart", "--no-quorum"]].concat());
     let programs = program_dir();
     let service = programs.path().join("service");
     let mut electors = electors.with_command(&[service.to_str().unwrap()]);
@@ -423,9 +423,8 @@ fn leader_steps_down_if_command_supervisor_is_killed() {
 /// command would start and stop endlessly.
 #[test]
 fn leader_does_not_yield_to_unreachable_node() {
-    let flags = [&["--quorum"][..], &electors::TIMES].concat();
     let command = ["sh", "-c", "echo $NETBELT_ID >>log; exec sleep 1000"];
-    let mut electors = Electors::of(3, &flags).with_command(&command).started();
+    let mut electors = Electors::of(3, &electors::TIMES).with_command(&command).started();
     electors.wait_for(3);
     electors.kill(3);
     electors.wait_for(2);

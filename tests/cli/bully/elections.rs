@@ -22,7 +22,7 @@ fn wait_for_leader_event(electors: &Electors, id: u64, leader: u64) -> Value {
 
 #[test]
 fn running_node_with_highest_id_becomes_leader() {
-    let mut electors = Electors::of(3, &TIMES).started();
+    let mut electors = Electors::of(3, &flags(&["--no-quorum"])).started();
     let first = electors.wait_for(3);
     electors.kill(3);
     let second = electors.wait_for(2);
@@ -56,12 +56,12 @@ fn lowest_id_becomes_leader_if_configured() {
 
 #[test]
 fn former_leader_does_not_take_over_in_sticky_mode() {
-    assert_keeps_successor(&["--sticky"]);
+    assert_keeps_successor(&["--sticky", "--no-quorum"]);
 }
 
 #[test]
 fn former_leader_does_not_take_over_in_sticky_quorum_mode() {
-    assert_keeps_successor(&["--sticky", "--quorum"]);
+    assert_keeps_successor(&["--sticky"]);
 }
 
 fn assert_keeps_successor(more: &[&'static str]) {
@@ -77,7 +77,7 @@ fn assert_keeps_successor(more: &[&'static str]) {
 
 #[test]
 fn partitioned_leader_steps_down_in_quorum_mode() {
-    let electors = Electors::of(3, &flags(&["--quorum"])).started();
+    let electors = Electors::of(3, &TIMES).started();
     let first = electors.wait_for(3);
     electors.cut(3, &[1, 2]);
     let (next, second) = electors.leader_among(&[1, 2]);
@@ -100,7 +100,7 @@ fn partitioned_leader_steps_down_in_quorum_mode() {
 
 #[test]
 fn paused_leader_does_not_claim_leadership_after_resuming() {
-    let electors = Electors::of(3, &flags(&["--quorum"])).started();
+    let electors = Electors::of(3, &TIMES).started();
     let term = electors.wait_for(3);
     let mut connections: Vec<_> = (0..4).map(|_| Http::connect(electors.addr(3)).unwrap()).collect();
     for connection in &mut connections {
@@ -123,7 +123,7 @@ fn paused_leader_does_not_claim_leadership_after_resuming() {
 
 #[test]
 fn partition_causes_two_leaders_if_quorum_is_off() {
-    let electors = Electors::of(3, &TIMES).started();
+    let electors = Electors::of(3, &flags(&["--no-quorum"])).started();
     electors.wait_for(3);
     electors.cut(1, &[3]);
     electors.cut(2, &[3]);
@@ -138,7 +138,7 @@ fn partition_causes_two_leaders_if_quorum_is_off() {
 
 #[test]
 fn term_increases_after_all_nodes_restart() {
-    let mut electors = Electors::of(3, &flags(&["--quorum"])).started();
+    let mut electors = Electors::of(3, &TIMES).started();
     let before = electors.wait_for(3);
     electors.kill(1);
     electors.kill(2);
@@ -154,7 +154,8 @@ fn term_increases_after_all_nodes_restart() {
 #[test]
 fn leader_hands_over_immediately_on_shutdown() {
     // The timeout is longer than the test waits.
-    let mut electors = Electors::of(3, &["--heartbeat", "100ms", "--timeout", "10m", "--grace", "300ms"]).started();
+    let mut electors =
+        Electors::of(3, &["--heartbeat", "100ms", "--timeout", "10m", "--grace", "300ms", "--no-quorum"]).started();
     for id in electors.ids() {
         eventually("links to both peers", || {
             let peers = electors.status(id).unwrap()["peers"].take();
@@ -176,34 +177,8 @@ fn node_exits_if_its_directory_is_lost() {
 }
 
 #[test]
-fn wiped_node_does_not_vote() {
-    let mut electors = Electors::of(3, &flags(&["--quorum"])).started();
-    let term = electors.wait_for(3);
-    electors.kill(1);
-    std::fs::remove_dir_all(electors.dir().join("1.bully/log")).unwrap();
-    run(electors.invocation(1)).expect(6).expect_stderr(&["its files were deleted"]);
-    std::fs::remove_dir_all(electors.dir().join("1.bully")).unwrap();
-    electors.start(1);
-    let why = eventually("1 to say why it takes no part", || {
-        let response = http::get(electors.addr(1), "/health").map_err(|error| error.to_string())?;
-        let why = response.json()["status"].as_str().unwrap_or_default().to_owned();
-        if response.status == 503 && why.contains(" knows is ") { Ok(why) } else { Err(why) }
-    });
-    assert!(why.contains("new, empty data directory") && !why.contains("raft"), "{why}");
-    // The error shows the highest known term, because terms are fencing tokens and a new cluster must not reuse them.
-    assert!(why.contains("docs/operation.md") && why.contains(&format!("knows is {term}")), "{why}");
-    electors.kill(3);
-    let lone = electors.node(2).process.out.clone();
-    eventually("2 to be without a leader", || {
-        let status = electors.status(2).map_err(|error| error.to_string())?;
-        if status["leaderId"].is_null() { Ok(()) } else { Err(status.to_string()) }
-    });
-    assert!(!lone.text().contains(r#""leader":2"#), "a majority was made of a node that forgot: {}", lone.text());
-}
-
-#[test]
 fn misconfigured_node_is_rejected_with_reason() {
-    for more in [&[][..], &["--quorum"]] {
+    for more in [&["--no-quorum"][..], &[]] {
         assert_rejects_newcomers(&flags(more));
     }
 }
@@ -218,7 +193,7 @@ fn assert_rejects_newcomers(flags: &[&str]) {
     let newcomer = |changed: &[&str]| {
         let mut command = bully_elect();
         command.args(["--listen", "127.0.0.1:0", "--peer", &peer(1), "--peer", &peer(2)]).args(changed);
-        command.args(flags.iter().filter(|flag| **flag == "--quorum")).current_dir(dir.path());
+        command.args(flags.iter().filter(|flag| **flag == "--no-quorum")).current_dir(dir.path());
         let ready = dir.path().join("ready");
         let result = run({
             command.arg("--ready-file").arg(&ready);
@@ -242,24 +217,24 @@ fn assert_rejects_newcomers(flags: &[&str]) {
         .expect_stderr(&["rule is lowest there and highest here"]);
     newcomer(&[&["--id", "4"][..], &TIMES].concat())
         .expect_stderr(&["4 is none of the peers of", "check --peer of both"]);
-    if flags.contains(&"--quorum") {
+    if !flags.contains(&"--no-quorum") {
         return;
     }
     let mut swapped = bully_elect();
     let wrong = [format!("1={}", electors.addr(2)), format!("2={}", electors.addr(1))];
-    swapped.args(["--id", "3", "--listen", "127.0.0.1:0", "--peer", &wrong[0], "--peer", &wrong[1]]).args(TIMES);
+    swapped.args(["--id", "3", "--listen", "127.0.0.1:0", "--peer", &wrong[0], "--peer", &wrong[1]]).args(flags);
     run(swapped).expect(5).expect_stderr(&["refuses this node: this is", "check --peer of 3"]);
     electors.wait_for(3);
 }
 
 #[test]
 fn node_exits_if_its_id_belongs_to_another_node() {
-    let mut electors = Electors::of(2, &TIMES).with_command(&["sleep", "1000"]);
+    let mut electors = Electors::of(2, &flags(&["--no-quorum"])).with_command(&["sleep", "1000"]);
     electors.start(1);
     let mut twin = bully_elect();
     twin.args(["--id", "2", "--listen", "127.0.0.1:0", "--json", "--peer", &format!("1={}", electors.addr(1))])
         .args(TIMES);
-    twin.args(["--", "sleep", "1000"]);
+    twin.args(["--no-quorum", "--", "sleep", "1000"]);
     let mut twin = Process::start(twin);
     electors.start(2);
     assert_eq!(twin.wait_for_exit().code(), Some(5));
@@ -275,7 +250,7 @@ fn node_exits_if_its_id_belongs_to_another_node() {
 
 #[test]
 fn wiped_node_is_replaced_without_downtime() {
-    let mut electors = Electors::of(3, &flags(&["--quorum"])).started();
+    let mut electors = Electors::of(3, &TIMES).started();
     let term = electors.wait_for(3);
     let request_replace =
         |electors: &Electors, id| http::send_request(electors.addr(id), "POST", "/replace", "{\"id\":1}").unwrap();

@@ -78,21 +78,21 @@ fn check_move(flags: &[&str], attempts: usize) {
 #[test]
 #[ignore = "slow"]
 fn restarted_command_moves_to_healthy_node_and_stays() {
+    check_move(&["--restart", "--no-quorum"], 3);
     check_move(&["--restart"], 3);
-    check_move(&["--restart", "--quorum"], 3);
 }
 
 #[test]
 #[ignore = "slow"]
 fn restarted_nodes_leave_command_to_healthy_node() {
+    check_move(&["--no-quorum"], 2);
     check_move(&[], 2);
-    check_move(&["--quorum"], 2);
 }
 
 #[test]
 #[ignore = "slow"]
 fn nodes_take_turns_if_command_fails_everywhere() {
-    for flags in [&["--restart", "--quorum"][..], &[]] {
+    for flags in [&["--restart"][..], &["--no-quorum"]] {
         let mut electors = electors(flags);
         for id in [3, 2, 1] {
             supervise(&mut electors, "a warning", |all| warns(all, id));
@@ -107,7 +107,7 @@ fn nodes_take_turns_if_command_fails_everywhere() {
 #[test]
 #[ignore = "slow"]
 fn leader_without_command_does_not_end_attempts() {
-    let mut electors = electors(&["--quorum"]).with_command(&[]);
+    let mut electors = electors(&[]).with_command(&[]);
     electors.start(1);
     let mut electors = electors.with_command(&SERVICE);
     for id in [3, 2] {
@@ -118,7 +118,7 @@ fn leader_without_command_does_not_end_attempts() {
 #[test]
 #[ignore = "slow"]
 fn sticky_leader_without_command_yields_after_shared_outage() {
-    for flags in [&["--sticky", "--quorum"][..], &["--sticky"]] {
+    for flags in [&["--sticky"][..], &["--sticky", "--no-quorum"]] {
         let mut electors = electors(flags).with_command(&[]);
         electors.start(1);
         let mut electors = electors.with_flag("--restart").with_command(&SERVICE);
@@ -135,7 +135,7 @@ fn sticky_leader_without_command_yields_after_shared_outage() {
 #[expect(clippy::disallowed_methods, reason = "the rests of real processes need a real clock")]
 fn standby_replaces_healthy_leader_without_full_rest() {
     // Node 1 stays down, so the full rest is four timeouts, or 6 s.
-    let mut electors = electors(&["--restart"]);
+    let mut electors = electors(&["--restart", "--no-quorum"]);
     repair(&electors, 2);
     electors.start(3);
     electors.start(2);
@@ -179,7 +179,7 @@ fn short_run_that_succeeds_is_no_failure() {
 #[test]
 #[ignore = "slow"]
 fn standby_does_not_take_over_between_successful_runs() {
-    let mut electors = Electors::of(2, &TIMES).with_flag("--restart").with_command(&JOB);
+    let mut electors = Electors::of(2, &TIMES).with_flag("--no-quorum").with_flag("--restart").with_command(&JOB);
     repair(&electors, 1);
     supervise(&mut electors, "a standby", |all| warns(all, 2));
     // The backoff reaches 6.4 s, which is twice the standby's rest. On a busy machine, the standby can rightly replace a stalled leader.
@@ -209,7 +209,7 @@ fn check_shared_outage(flags: &[&str]) {
 #[ignore = "slow"]
 fn standbys_return_after_shared_outage() {
     std::thread::scope(|scope| {
-        scope.spawn(|| check_shared_outage(&["--restart", "--quorum"]));
-        check_shared_outage(&[]);
+        scope.spawn(|| check_shared_outage(&["--restart"]));
+        check_shared_outage(&["--no-quorum"]);
     });
 }

@@ -26,9 +26,10 @@ fn alone_in(dir: &Path, flags: &[&str]) -> Command {
 
 fn alone() -> (Server, tempfile::TempDir) {
     let dir = data_dir();
-    // A node that stalls for its timeout starts a new term.
+    // Without a quorum, the first term is 1. A node that stalls for its timeout starts a new term.
     let mut command = bully_elect();
     command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json", "--heartbeat", "100ms", "--timeout", "10m"]);
+    command.arg("--no-quorum");
     let server = Server::start(command);
     let wait = elect(&["wait", &server.addr.to_string()]).expect(0);
     assert_eq!(wait.stdout, "7\n");
@@ -66,7 +67,15 @@ fn invalid_options_are_rejected_with_advice() {
     elect(&["--id", "1", "--timeout", "5"]).expect(2).expect_stderr(&["not a duration such as 500ms"]);
     elect(&["--id", "1", "--restart"]).expect(2).expect_stderr(&["CMD"]);
     elect(&["--id", "1", "--loss", "2"]).expect(2).expect_stderr(&["not a probability", "from 0 to 1"]);
-    elect(&["--id", "1", "--data-dir", "x"]).expect(2).expect_stderr(&["add --quorum"]);
+    elect(&["--id", "1", "--no-quorum", "--data-dir", "x"]).expect(2).expect_stderr(&["has no effect"]);
+    elect(&["--id", "1", "--no-quorum", "--quorum"]).expect(2);
+    let two = elect(&["--id", "1", "--peer", "1=127.0.0.1:1,2=127.0.0.1:2"]).expect(2);
+    two.expect_stderr(&["third node, which needs no command", "--quorum", "--no-quorum"]);
+    for option in ["--check", "--stop-timeout"] {
+        elect(&["--id", "1", option, "1s"]).expect(2).expect_stderr(&["CMD"]);
+    }
+    elect(&["--id", "1", "--check-interval", "1s", "--", "true"]).expect(2).expect_stderr(&["--check <COMMAND>"]);
+    elect(&["--id", "1", "--check", " ", "--", "true"]).expect(2).expect_stderr(&["an empty check"]);
     elect(&["--id", "1", "--listen", "0.0.0.0:0"]).expect(2).expect_stderr(&["--insecure"]);
     for fault_flags in [&["--cut"][..], &["--loss", "0.1"], &["--delay", "1ms"]] {
         let flags = [&["--id", "1", "--listen", "0.0.0.0:0", "--insecure"][..], fault_flags].concat();
@@ -90,7 +99,7 @@ fn environment_variables_set_options() {
     run(command).expect(2).expect_stderr(&["PEER_IDS names 2 twice"]);
     let dir = data_dir();
     let mut command = bully_elect();
-    command.args(["--json", "--timeout", "10s"]).current_dir(dir.path());
+    command.args(["--json", "--timeout", "10s", "--quorum"]).current_dir(dir.path());
     command.env("NODE_ID", "3").env("PORT", "0").env("PEER_IDS", "1=127.0.0.1:1,3=127.0.0.1:3,");
     let server = Server::start(command);
     assert_eq!(server.ready["id"], 3);
@@ -125,14 +134,6 @@ fn node_rejects_data_directory_that_is_not_its_own() {
     let mut other = bully_elect();
     other.args(["--id", "8", "--quorum", "--data-dir", "7.bully", "--listen", "127.0.0.1:0"]).current_dir(dir.path());
     run(other).expect(6).expect_stderr(&["7", "--data-dir"]);
-    // The directory was created for a different set of nodes. The node must reject it, because an old and a new majority might not overlap.
-    start(&["--peer", "1=127.0.0.1:1"]).expect(6).expect_stderr(&[
-        "belongs to the nodes 7",
-        "name 1, 7",
-        "stay the same",
-        "terms above 1",
-        "docs/bully-elect.md",
-    ]);
     // The directory is a copy.
     let copied = Command::new("cp").args(["-r", "7.bully", "copy"]).current_dir(dir.path()).status().unwrap();
     assert!(copied.success());
@@ -177,7 +178,7 @@ fn configured_initial_term_never_lowers_stored_term() {
         let server = Server::start(alone_in(dir.path(), &["--quorum", "--first-term", first]));
         assert_eq!(server.process.out.event("leader")["term"], expected);
     }
-    elect(&["--id", "1", "--first-term", "1"]).expect(2).expect_stderr(&["--quorum"]);
+    elect(&["--id", "1", "--first-term", "1", "--no-quorum"]).expect(2).expect_stderr(&["--no-quorum"]);
 }
 
 #[test]
@@ -213,7 +214,7 @@ fn http_endpoints_respond_as_documented() {
 
 #[test]
 fn incompatible_peer_handshake_is_rejected_with_reason() {
-    let electors = Electors::of(2, &TIMES).started();
+    let electors = Electors::of(2, &TIMES).with_flag("--no-quorum").started();
     electors.wait_for(2);
     let addr = electors.addr(1);
     let dial = |headers: &[&str]| send_request(addr, "GET", "/peer", &[&["connection: upgrade"], headers].concat());
@@ -292,7 +293,7 @@ fn wait_subcommand_prints_elected_leader() {
 fn both_nodes_become_leader_if_no_message_arrives_in_time() {
     // The delay exceeds the timeout, so each node considers the other dead before a message arrives.
     for fault_flags in [["--loss", "1"], ["--delay", "10m"]] {
-        let electors = Electors::of(2, &[&TIMES[..], &fault_flags].concat()).started();
+        let electors = Electors::of(2, &[&TIMES[..], &fault_flags].concat()).with_flag("--no-quorum").started();
         for id in electors.ids() {
             eventually(&format!("{id} to lead, {fault_flags:?}"), || {
                 let status = electors.status(id).map_err(|error| error.to_string())?;
@@ -307,7 +308,7 @@ fn both_nodes_become_leader_if_no_message_arrives_in_time() {
 
 #[test]
 fn leader_is_elected_despite_loss_and_delay() {
-    let electors = Electors::of(3, &[&TIMES[..], &["--loss", "0.2", "--delay", "20ms", "--quorum"]].concat()).started();
+    let electors = Electors::of(3, &[&TIMES[..], &["--loss", "0.2", "--delay", "20ms"]].concat()).started();
     eventually("3 to lead for a moment", || {
         let status = electors.status(1).map_err(|error| error.to_string())?;
         if status["leaderId"] == 3 { Ok(()) } else { Err(status.to_string()) }

@@ -43,6 +43,17 @@ impl Electors {
         self
     }
 
+    /// Changes the list of nodes for the nodes that start later.
+    pub(crate) fn set_ids(&mut self, ids: &[u64]) {
+        let addr = |id| self.addrs.get(id).copied().unwrap_or_else(|| ([127, 0, 0, 1], reserve_port()).into());
+        self.addrs = ids.iter().map(|id| (*id, addr(id))).collect();
+    }
+
+    /// Replaces the flags for the nodes that start later.
+    pub(crate) fn set_flags(&mut self, flags: &[&str]) {
+        self.flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
+    }
+
     /// Sets the command that each node runs while it is the leader.
     pub(crate) fn with_command(self, command: &[&str]) -> Self {
         Self { command: command.iter().map(|word| (*word).to_owned()).collect(), ..self }

@@ -36,6 +36,7 @@ fn replica_node_and_bully_elect_take_the_same_key() {
             // replica-node requests the name of a peer that has none in --peer.
             let name = if prefix.is_empty() { format!("{}=", 2 - own) } else { String::new() };
             command.args(["--peer", &format!("{name}{}", addrs[1 - own]), "--heartbeat", "100ms"]).current_dir(&keys.0);
+            command.args(prefix.is_empty().then_some("--no-quorum"));
             Server::start(command)
         });
         wait_for_view(&keys, addrs[0], &["client"], "2 of 2 nodes answer, 1 more may fail");
@@ -54,6 +55,7 @@ fn replica_node_and_bully_elect_take_the_same_key() {
         let mut stranger = keys.on(tool(), &["b"]);
         let peer = format!("{}{}", if prefix.is_empty() { "1=" } else { "" }, addrs[0]);
         stranger.args(["--id", "3", "--listen", "127.0.0.1:0", "--peer", &peer]).current_dir(&keys.0);
+        stranger.args(prefix.is_empty().then_some("--no-quorum"));
         let mut stranger = Process::start(stranger);
         assert_eq!(stranger.wait_for_exit().code(), Some(5));
         stranger.err.line_with("Use the same key file on both sides");

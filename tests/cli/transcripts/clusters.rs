@@ -46,8 +46,9 @@ fn bully_elect_manual_matches_real_output() {
         ("--leader 3", Reports("bully-elect status 127.0.0.1:7103", "leader.*1,2 ")),
         ("--leader 3", Reports("bully-elect status 127.0.0.1:7101", "follower.*2,3 ")),
     ];
-    // Election terms vary, because a busy machine causes extra elections.
-    let varies = &["(?:follower|leader) ([0-9]+) [0-9] ", r#""leaderId":2,"term":([0-9]+)"#];
+    // The first term comes from the clock.
+    let varies =
+        &["(?:follower|leader) ([0-9]+) [0-9] ", r#""leaderId":2,"term":([0-9]+)"#, "(?:term|token) ([0-9]{8,})"];
     runs_as_written(&Page { path: "docs/bully-elect.md", varies, waits });
 }
 

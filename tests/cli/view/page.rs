@@ -63,7 +63,7 @@ fn browser_shows_failover_and_loss_of_majority() {
 #[ignore = "slow"]
 fn browser_draws_a_partition_with_two_leaders() {
     let Some(mut browser) = Browser::start(None) else { return };
-    let electors = Electors::of(2, &[]).started();
+    let electors = Electors::of(2, &["--no-quorum"]).started();
     electors.wait_for(2);
     electors.cut(1, &[2]);
     electors.cut(2, &[1]);

@@ -22,12 +22,12 @@ fn shows(addr: SocketAddr, text: &str) {
 fn view_finds_all_nodes_of_each_tool() {
     shows(Cluster::of_three().addr(0), "; 3 of 3 nodes answer, 1 more may fail\n");
     shows(Replicas::of_three(&[]).addr(1), "; 3 of 3 nodes answer, 2 more may fail\n");
-    shows(Electors::of(3, &["--quorum"]).started().addr(1), "; 3 of 3 nodes answer, 1 more may fail\n");
+    shows(Electors::of(3, &[]).started().addr(1), "; 3 of 3 nodes answer, 1 more may fail\n");
 }
 
 #[test]
 fn view_names_the_second_leader_of_a_split_brain() {
-    let electors = Electors::of(3, &[]).started();
+    let electors = Electors::of(3, &["--no-quorum"]).started();
     electors.wait_for(3);
     electors.cut(3, &[1, 2]);
     electors.cut(2, &[3]);

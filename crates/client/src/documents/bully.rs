@@ -37,6 +37,8 @@ pub struct BullyStatus {
     pub command: Option<CommandState>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_runs: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub check_failure: Option<String>,
     #[serde(flatten)]
     pub health: Health,
     /// Problems that need an operator's attention even if a leader is known.

@@ -1,6 +1,6 @@
 //! An elector's handle to the user's command and to the guard process that supervises the command.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
@@ -16,6 +16,7 @@ use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
 use tokio::net::unix::OwnedWriteHalf;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+use super::check::Check;
 use super::protocol::{self, CommandExit, GUARD_TIMEOUT, GuardMessage, LeaseEnd, Lines, Moment, receive};
 use super::watchdog::{GUARD, this_program};
 use crate::exit::ExitWatch;
@@ -202,6 +203,24 @@ impl GuardedCommand {
         if let Some(Err(error)) = self.family.group.map(|command| send(command, signal)) {
             tracing::warn!("cannot pass signal {} to the command: {error}", signal.as_raw());
         }
+    }
+
+    /// Starts a check of the command. It has the command's variables, and the guard ends it with the command.
+    pub fn check(&self, script: &OsStr) -> io::Result<Check> {
+        let mark = (family::MARKS, family::marks_with(&self.family.mark));
+        Check::start(script, self.spec.variables.iter().map(|(name, value)| (*name, value.into())).chain([mark]))
+    }
+
+    /// Sends SIGTERM to all processes of the command. No SIGKILL follows while the lease is renewed.
+    pub fn ask_to_exit(&mut self) {
+        self.family.ask_to_exit();
+        self.family.sweep(Instant::now());
+    }
+
+    /// Returns true if a process of the command still runs. Call this after `ask_to_exit`.
+    pub fn has_processes(&mut self) -> bool {
+        // A scan can miss a process that is just starting.
+        (0..2).any(|_| self.family.sweep(Instant::now()).unwrap_or_else(|| self.family.has_group()))
     }
 
     fn on_lease_ack(&mut self, moment: Moment) {

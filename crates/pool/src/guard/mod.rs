@@ -5,8 +5,9 @@
 //! ```
 //!
 //! `command` is the elector's side, and `protocol` has the messages. The tool must pass its hidden subcommands `guard` and `launch` to
-//! `watchdog`. `once` runs a command under a lock, and bully-elect has its own supervisor.
+//! `watchdog`. `once` runs a command under a lock, and bully-elect has its own supervisor, which can run a `check`.
 
+pub mod check;
 pub mod command;
 pub mod once;
 pub mod protocol;

@@ -11,7 +11,7 @@ use super::types::{Id, Rule};
 use crate::defaults::{BULLY_GRACE, BULLY_HEARTBEAT, BULLY_TIMEOUT};
 use crate::mutant;
 
-/// Configuration of a node. All fields except `id` and `peers` must be the same on all nodes.
+/// Configuration of a node. All fields except `id`, `peers` and `drains` must be the same on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     pub id: Id,
@@ -28,6 +28,8 @@ pub struct Config {
     pub timeout: Duration,
     /// Time that the leader's child process may take to exit after the leader steps down.
     pub grace: Duration,
+    /// If true, a leader in quorum mode keeps its lease until its child process has exited, before it yields to a higher-ranked node.
+    pub drains: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, Error)]
@@ -63,6 +65,7 @@ impl Config {
             heartbeat: BULLY_HEARTBEAT,
             timeout: BULLY_TIMEOUT,
             grace: BULLY_GRACE,
+            drains: false,
         }
     }
 

@@ -28,7 +28,7 @@ impl Bully {
         if !matches!(self.role, Role::Leader { .. }) {
             self.one_way.on_lead(now);
         }
-        self.role = Role::Leader { term, reason, acks };
+        self.role = Role::Leader { term, reason, acks, is_draining: false };
         out.emit(Event::Leader { leader: self.config.id, term, reason });
         self.broadcast_heartbeat(now, out);
         self.reset_lease_timer(now, out);

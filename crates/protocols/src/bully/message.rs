@@ -127,6 +127,8 @@ pub enum Command {
         /// always waits at least one timeout.
         rest: Duration,
     },
+    /// Responds to [`Event::Handover`] after the child process has exited. The leader of `term` steps down.
+    Yield { term: Term },
     /// Reports that all child processes of the former leader have exited, so the next election need not wait for the grace period.
     Ended,
 }
@@ -143,6 +145,9 @@ pub enum Event {
         /// Reason why the leader started its election.
         reason: Reason,
     },
+    /// A higher-ranked node waits to take over. This node leads until the application has stopped its child process, without a time limit,
+    /// and has sent [`Command::Yield`].
+    Handover { term: Term },
     /// This node has stepped down as the leader. The application must stop its child process within the grace period.
     StepDown { term: Term, reason: Reason },
     /// No message has arrived from the peer within the timeout.

@@ -42,6 +42,8 @@
 //!
 //! A node requests votes only if no better node is a candidate and a majority has granted its pre-vote. So a partitioned node does not
 //! raise the term, and does not disrupt the cluster when it returns.
+//!
+//! [`memory`](self) has the rules for a lost disk and for a changed list of nodes.
 
 #![warn(clippy::wildcard_enum_match_arm)] // inputs, messages and effects are matched exhaustively
 
@@ -50,6 +52,7 @@ mod contact;
 mod election;
 pub mod invariants;
 mod leadership;
+mod memory;
 mod message;
 mod pings;
 mod state;
@@ -60,6 +63,7 @@ mod types;
 pub mod wire;
 
 pub use config::{Config, ConfigError};
+pub use memory::keeps_majority;
 pub use message::{Body, Command, Event, Message, Promise, Reason, RoleName, Timer};
 pub use state::{Bully, Counters};
 pub use types::{Id, InvalidId, Rule, Term, UnknownRule};

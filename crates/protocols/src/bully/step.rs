@@ -26,6 +26,7 @@ impl Protocol for Bully {
             Input::Elapsed(Timer::Silence) => self.on_election_timeout(now, out),
             Input::Requested(Command::Resign) => self.resign(now, Reason::Resigned, Duration::ZERO, out),
             Input::Requested(Command::Lose { rest }) => self.on_command_lost(now, rest, out),
+            Input::Requested(Command::Yield { term }) => self.on_drained(now, term, out),
             Input::Requested(Command::Ended) => self.on_ended(now, out),
             Input::Synced { .. } => {}
         }
@@ -60,12 +61,7 @@ impl Bully {
         self.record_contact(now, from, out);
         let previous_term = self.term();
         self.highest_term = self.highest_term.max(term);
-        if self.awaited_peers.remove(&from) && self.awaited_peers.is_empty() {
-            self.block_votes(now); // before losing its disk, this node may have voted for a leader whose lease is still valid
-            if self.highest_term > self.term() {
-                self.record_vote(Promise { term: self.highest_term, to: self.config.id }, out);
-            }
-        }
+        self.on_term_report(now, from, out);
         if term > previous_term {
             self.on_newer_term(now, body, out);
         }
@@ -90,7 +86,9 @@ impl Bully {
     /// Returns true if a correct peer could have sent this message. Duplicates are accepted, because all handlers tolerate them.
     fn is_plausible(&self, now: Time, from: Id, message: Message) -> bool {
         let Message { term, body } = message;
-        let known = self.peers.contains_key(&from) && term.is_plausible_after(self.highest_term);
+        // A node that has lost its disk has no term to compare with.
+        let is_plausible_term = term.is_plausible_after(self.highest_term) || self.awaited_peers.contains(&from);
+        let known = self.peers.contains_key(&from) && is_plausible_term;
         let is_leader_of_term = matches!(self.role, Role::Leader { .. }) && term == self.term();
         let Config { quorum, .. } = self.config;
         known

@@ -2,7 +2,7 @@
 //!
 //! The election process starts the command only while the leader's lease is valid. After losing the leadership, the process stops the
 //! command within the grace period. If the command exits early, the node resigns. A separate guard process stops the command when the lease
-//! expires, even if the election process is paused or has crashed.
+//! expires, even if the election process is paused or has crashed. In a planned handover, the command may take longer than the lease.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +16,11 @@ use netbelt_protocols::protocol::Time;
 
 /// A simulated fault: the leader's command exits by itself, and the leader resigns.
 pub(super) const RESIGN: Kind = Kind::Own("resign");
+/// A simulated fault: a command exits slowly when its leader yields to a higher-ranked node.
+pub(super) const HANDOVER: Kind = Kind::Own("handover");
 
+/// Maximum time that a command takes to exit in a planned handover.
+const MAX_DRAIN: Duration = Duration::from_secs(4);
 /// Maximum time to start a process on a busy computer.
 const MAX_START_DELAY: Duration = Duration::from_millis(50);
 /// Maximum time until a killed process has exited.
@@ -30,6 +34,7 @@ pub(super) struct Commands {
     grace: Duration,
     /// Maximum time until a command exits by itself. `None` if commands never exit by themselves.
     max_lifetime: Option<Duration>,
+    max_drain: Duration,
     guarantee: Guarantee,
     /// Delay before a new leader starts its command. In elections without a quorum, this gives the old leader's command time to exit.
     start_delay: Duration,
@@ -59,6 +64,8 @@ struct Slot {
     pending_exit: Option<(Term, Time)>,
     /// Time by which a leader with an expired lease must have stepped down. The deadline is not checked if the node is paused.
     step_down_deadline: Option<Time>,
+    /// The term in which the node waits for its command to exit, in order to yield.
+    handover: Option<Term>,
 }
 
 struct Running {
@@ -67,6 +74,8 @@ struct Running {
     guard: Option<Time>,
     /// Time at which the command exits by itself.
     self_exit_at: Option<Time>,
+    /// Time at which the command exits in a planned handover, unless it is stopped earlier.
+    drained_at: Option<Time>,
     /// Time at which the command exits. Set when the command starts to shut down.
     exits_at: Option<Time>,
 }
@@ -74,7 +83,7 @@ struct Running {
 impl Running {
     /// Returns the time at which the command exits or must be stopped.
     fn next_at(&self) -> Option<Time> {
-        self.exits_at.or_else(|| [self.guard, self.self_exit_at].into_iter().flatten().min())
+        self.exits_at.or_else(|| [self.guard, self.self_exit_at, self.drained_at].into_iter().flatten().min())
     }
 }
 
@@ -83,7 +92,17 @@ impl Commands {
         let slots = nodes.iter().map(|node| (*node, Slot::default())).collect();
         let grace = config.grace;
         let start_delay = if config.quorum { Duration::ZERO } else { grace + config.margin() };
-        Self { grace, max_lifetime, guarantee, start_delay, slots, last_token: Term(0), started: 0, violation: None }
+        Self {
+            grace,
+            max_lifetime,
+            max_drain: MAX_DRAIN,
+            guarantee,
+            start_delay,
+            slots,
+            last_token: Term(0),
+            started: 0,
+            violation: None,
+        }
     }
 
     /// Returns the time of the next pending action.
@@ -106,10 +125,24 @@ impl Commands {
         self.stop(world, node);
     }
 
+    /// Lets the command of a leader exit in its own time.
+    pub(super) fn on_handover(&mut self, world: &mut World<Bully>, node: Id, term: Term) {
+        if !self.max_drain.is_zero() {
+            world.count(HANDOVER);
+        }
+        let drained_at = world.now() + draw_within(world.rng(), &(Duration::ZERO..=self.max_drain));
+        let slot = self.slot(node);
+        (slot.pending_start, slot.handover) = (None, Some(term));
+        match &mut slot.running {
+            Some(running) => running.drained_at = Some(drained_at),
+            None => slot.pending_exit = Some((term, world.now())),
+        }
+    }
+
     /// Stops the command of a node that has stepped down.
     pub(super) fn on_step_down(&mut self, world: &mut World<Bully>, node: Id, term: Term) {
         let slot = self.slot(node);
-        (slot.pending_start, slot.step_down_deadline) = (None, None);
+        (slot.pending_start, slot.step_down_deadline, slot.handover) = (None, None, None);
         if slot.running.is_none() {
             slot.pending_exit = Some((term, world.now()));
         }
@@ -120,6 +153,7 @@ impl Commands {
     pub(super) fn on_crash(&mut self, world: &mut World<Bully>, node: Id) {
         let slot = self.slot(node);
         (slot.pending_start, slot.pending_exit, slot.step_down_deadline) = (None, None, None);
+        slot.handover = None;
         self.stop(world, node);
     }
 
@@ -133,11 +167,13 @@ impl Commands {
         }
     }
 
-    /// Called when fault injection ends. From then on, commands do not exit by themselves.
-    pub(super) fn on_healed(&mut self) {
+    /// Called when fault injection ends. From then on, commands do not exit by themselves, and exit at once in a handover.
+    pub(super) fn on_healed(&mut self, now: Time) {
         self.max_lifetime = None;
+        self.max_drain = Duration::ZERO;
         for running in self.slots.values_mut().filter_map(|slot| slot.running.as_mut()) {
             running.self_exit_at = None;
+            running.drained_at = running.drained_at.and(Some(now));
         }
     }
 
@@ -153,7 +189,7 @@ impl Commands {
     }
 
     fn slot(&mut self, node: Id) -> &mut Slot {
-        self.slots.get_mut(&node).expect("a node")
+        self.slots.entry(node).or_default()
     }
 
     /// Simulates SIGTERM, followed by SIGKILL after the grace period. Half of the commands ignore SIGTERM.
@@ -178,6 +214,8 @@ impl Commands {
             if running.self_exit_at.is_some_and(|at| at <= now) {
                 running.exits_at = Some(now);
                 world.count(RESIGN);
+            } else if running.drained_at.is_some_and(|at| at <= now) {
+                running.exits_at = Some(now);
             } else if running.guard.is_some_and(|guard| guard <= now) {
                 slot.step_down_deadline = Some(now + POLL_INTERVAL);
                 self.stop(world, node);
@@ -213,7 +251,9 @@ impl Commands {
         }
         self.slot(node).pending_exit = None;
         let leads = |machine: &Bully| machine.role() == RoleName::Leader && machine.term() == token;
-        if world.machine(node).is_some_and(leads) {
+        if let Some(term) = self.slot(node).handover.take() {
+            world.request(node, Command::Yield { term });
+        } else if world.machine(node).is_some_and(leads) {
             world.request(node, Command::Resign);
         }
         world.request(node, Command::Ended);
@@ -254,7 +294,12 @@ impl Commands {
         self.last_token = token;
         self.started += 1;
         let lifetime = self.max_lifetime.map(|max| draw_within(world.rng(), &(Duration::from_millis(500)..=max)));
-        self.slot(node).running =
-            Some(Running { token, guard, self_exit_at: lifetime.map(|lifetime| now + lifetime), exits_at: None });
+        self.slot(node).running = Some(Running {
+            token,
+            guard,
+            self_exit_at: lifetime.map(|lifetime| now + lifetime),
+            drained_at: None,
+            exits_at: None,
+        });
     }
 }

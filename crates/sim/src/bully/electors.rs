@@ -10,6 +10,7 @@
 //! | durability | a restarted node remembers its vote |
 //! | one command | no two commands overlap in time, even if electors pause or crash; fencing tokens increase |
 //! | lease | a leader that is not paused steps down when its lease expires |
+//! | handover | a leader yields to a higher-ranked node only after its command has exited |
 //!
 //! Without a quorum, these properties do not hold in general, so the simulation only measures how long there are two leaders. If no faults
 //! are injected, there must still never be two leaders or two commands.
@@ -27,12 +28,13 @@ use rand_chacha::rand_core::Rng;
 use serde::Serialize;
 
 use super::checker::Checker;
-use super::commands::{self, Commands, RESIGN};
+use super::commands::{self, Commands, HANDOVER, RESIGN};
+use super::operator::{MEMBERS, Operator, WIPE};
 use crate::faults::{Kind, draw_within};
 use crate::firewall::{FIREWALL, Leadership};
 use crate::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::world::{Occurrence, Spawn, World};
-use netbelt_protocols::bully::{Bully, Config, Event, Id, RoleName, Rule, Term};
+use netbelt_protocols::bully::{Bully, Config, Event, Id, Reason, RoleName, Rule, Term};
 use netbelt_protocols::protocol::Time;
 
 /// Time limit for agreeing on a leader after the faults end: four times the longest timeout.
@@ -73,6 +75,9 @@ pub struct Electors {
     max_command_lifetime: Option<Duration>,
     checker: Checker,
     commands: Commands,
+    operator: Operator,
+    /// The nodes that have been wiped, and whose restart has not been handled yet.
+    wiped: Vec<Id>,
     /// The nodes that currently act as the leader, with their terms.
     leaders: BTreeMap<Id, Term>,
     /// Start of the current period with two or more leaders.
@@ -106,7 +111,7 @@ impl Scenario for Electors {
     type Machine = Bully;
     type Figures = Figures;
 
-    const OWN_FAULTS: &'static [Kind] = &[RESIGN, FIREWALL];
+    const OWN_FAULTS: &'static [Kind] = &[RESIGN, HANDOVER, WIPE, MEMBERS, FIREWALL];
     const RECOVERY: Duration = RECOVERY;
     const RECOVERED: &'static str = "agreed on one leader";
 
@@ -123,7 +128,8 @@ impl Scenario for Electors {
         let (quorum, sticky) = (is("quorum", quorum), is("sticky", sticky));
         let drawn = if lowest { Rule::Lowest } else { Rule::Highest };
         let rule = plan.choice("rule").and_then(|rule| rule.parse().ok()).unwrap_or(drawn);
-        let config = Config { rule, quorum, sticky, heartbeat, timeout, grace, ..Config::new(peers[0], []) };
+        let drains = quorum && plan.has(HANDOVER);
+        let config = Config { rule, quorum, sticky, heartbeat, timeout, grace, drains, ..Config::new(peers[0], []) };
         let mut draws = Draws::new(rng, plan);
         // A partition can last long enough for the leader to time out and for another node to take over.
         draws.faults.cut_for = timeout / 10..=4 * timeout;
@@ -138,11 +144,13 @@ impl Scenario for Electors {
         Self {
             is_fault_free,
             commands: Commands::new(&peers, &config, promise, max_command_lifetime),
+            operator: Operator::new(draws.seed, &peers, plan, &config),
             peers,
             draws,
             config,
             max_command_lifetime,
             checker: Checker::default(),
+            wiped: Vec::new(),
             leaders: BTreeMap::new(),
             double_since: None,
             double_leader_time: Duration::ZERO,
@@ -159,19 +167,17 @@ impl Scenario for Electors {
     }
 
     fn spawn(&self) -> Spawn<Bully> {
-        let (config, all) = (self.config.clone(), self.peers.clone());
-        Box::new(move |id, _, records| {
-            let peers = all.iter().copied().filter(|peer| *peer != id).collect();
-            Bully::recover(Config { id, peers, ..config.clone() }, records).expect("such times are never drawn")
-        })
+        self.operator.spawn(self.config.clone())
     }
 
     fn next_at(&self) -> Option<Time> {
-        self.commands.next_at()
+        self.commands.next_at().into_iter().chain(self.operator.next_at()).min()
     }
 
     fn act(&mut self, world: &mut World<Bully>) {
         self.commands.act(world);
+        self.wiped = self.operator.act(world);
+        self.peers = world.peers().to_vec();
     }
 
     fn on_occurrence(&mut self, world: &mut World<Bully>, occurrence: Occurrence<Bully>) -> Result<(), String> {
@@ -187,6 +193,9 @@ impl Scenario for Electors {
                 self.leaders.remove(&node);
             }
             Occurrence::Restarted { node } => {
+                if self.wiped.extract_if(.., |wiped| *wiped == node).count() > 0 {
+                    self.checker.on_wiped(node);
+                }
                 self.checker.on_start(node, world.machine(node).and_then(Bully::promise))?;
             }
         }
@@ -197,8 +206,9 @@ impl Scenario for Electors {
         self.commands.take_violation().map_or(Ok(()), Err)
     }
 
-    fn on_healed(&mut self, _world: &mut World<Bully>) {
-        self.commands.on_healed();
+    fn on_healed(&mut self, world: &mut World<Bully>) {
+        self.operator.stop();
+        self.commands.on_healed(world.now());
     }
 
     fn has_recovered(&self, world: &World<Bully>) -> bool {
@@ -207,7 +217,8 @@ impl Scenario for Electors {
             return false;
         };
         let leads = world.machine(leader).is_some_and(|machine| machine.role() == RoleName::Leader);
-        leads && (self.config.sticky || leader == self.best()) && self.commands.running() == [leader]
+        let all_vote = world.machines().all(|machine| machine.awaited_peers().is_empty());
+        leads && all_vote && (self.config.sticky || leader == self.best()) && self.commands.running() == [leader]
     }
 
     fn missing(&self, world: &World<Bully>) -> String {
@@ -270,7 +281,11 @@ impl Electors {
                 self.leaders.insert(node, term);
                 self.commands.on_leader(world, node, term);
             }
-            Event::StepDown { term, .. } => {
+            Event::Handover { term } => self.commands.on_handover(world, node, term),
+            Event::StepDown { term, reason } => {
+                if self.config.drains && reason == Reason::BetterIdStarted && self.commands.running().contains(&node) {
+                    return Err(format!("handover: {node} yields {term:?} while its command runs"));
+                }
                 self.leaders.remove(&node);
                 self.commands.on_step_down(world, node, term);
             }

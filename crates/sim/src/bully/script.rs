@@ -167,6 +167,7 @@ impl Scripted for BullyScript {
             }
             Event::Leader { .. }
             | Event::Election { .. }
+            | Event::Handover { .. }
             | Event::StepDown { .. }
             | Event::PeerDown { .. }
             | Event::PeerUp { .. } => Ok(()),

@@ -12,7 +12,7 @@ fn bully_elect_continues_above_stored_term() {
 
 fn assert_electors_open(sample: &str) {
     let before = json_lines(&sample_text(sample, "status.json"))[0]["term"].as_u64().unwrap();
-    let electors = Electors::of(3, &["--quorum", "--moved"]);
+    let electors = Electors::of(3, &["--moved"]);
     unpack(sample, electors.dir());
     let term = electors.started().wait_for(3);
     assert!(before > 1000 && term > before, "term {term} after {before}");
@@ -20,7 +20,7 @@ fn assert_electors_open(sample: &str) {
 
 #[test]
 fn bully_elect_stays_standby_after_stored_failures() {
-    let mut electors = Electors::of(2, &TIMES).with_command(&["sleep", "600"]);
+    let mut electors = Electors::of(2, &TIMES).with_flag("--no-quorum").with_command(&["sleep", "600"]);
     unpack("0.4.0/failing", electors.dir());
     electors.start(1);
     electors.wait_for(1);

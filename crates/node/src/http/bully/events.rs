@@ -32,6 +32,7 @@ impl Publisher {
                 self.role(role, term, Some(leader), reason);
             }
             Event::StepDown { term, reason } => self.role(RoleName::Follower, term, None, reason),
+            Event::Handover { .. } => {} // the role stays the same
             Event::PeerDown { peer } => {
                 self.feed.publish(self.id.0, &NodeEvent::PeerDown { peer: Name::Number(peer.0) });
             }

@@ -1,6 +1,7 @@
 //! Tests of the protocol rules, and randomised tests of small clusters on a faulty network.
 
 mod links;
+mod memory;
 mod network;
 mod rules;
 

@@ -218,6 +218,7 @@ impl Network {
                         }
                         Event::Leader { .. }
                         | Event::Election { .. }
+                        | Event::Handover { .. }
                         | Event::PeerDown { .. }
                         | Event::PeerUp { .. } => {}
                     }

@@ -9,7 +9,7 @@ use super::super::{
 use super::network::Network;
 use crate::protocol::{Effect, Effects, Input, Protocol, Time};
 
-const fn at(ms: u64) -> Time {
+pub(super) const fn at(ms: u64) -> Time {
     Time::after_epoch(Duration::from_millis(ms))
 }
 
@@ -28,26 +28,26 @@ fn quorum(config: &mut Config) {
 
 fn classic(_: &mut Config) {}
 
-fn step(node: &mut Bully, ms: u64, input: Input<Bully>) -> Vec<Effect<Bully>> {
+pub(super) fn step(node: &mut Bully, ms: u64, input: Input<Bully>) -> Vec<Effect<Bully>> {
     let mut out = Effects::new();
     node.step(at(ms), input, &mut out);
     out.drain().collect()
 }
 
-fn receive(node: &mut Bully, ms: u64, from: u64, term: u64, body: Body) -> Vec<Effect<Bully>> {
+pub(super) fn receive(node: &mut Bully, ms: u64, from: u64, term: u64, body: Body) -> Vec<Effect<Bully>> {
     step(node, ms, Input::Received { from: Id(from), message: Message { term: Term(term), body } })
 }
 
-fn fire_timeout(node: &mut Bully, ms: u64) -> Vec<Effect<Bully>> {
+pub(super) fn fire_timeout(node: &mut Bully, ms: u64) -> Vec<Effect<Bully>> {
     step(node, ms, Input::Elapsed(Timer::Silence))
 }
 
-const fn coordinator(sent: u64) -> Body {
+pub(super) const fn coordinator(sent: u64) -> Body {
     Body::Coordinator { sent: at(sent), reason: Reason::Start }
 }
 
 /// Returns the receiver and the body of each sent message, except `Alive` heartbeats.
-fn sent(effects: &[Effect<Bully>]) -> Vec<(u64, Body)> {
+pub(super) fn sent(effects: &[Effect<Bully>]) -> Vec<(u64, Body)> {
     let send = |effect: &Effect<Bully>| {
         let Effect::Send { to, message } = effect else { return None };
         (message.body != Body::Alive).then_some((to.0, message.body))
@@ -55,7 +55,7 @@ fn sent(effects: &[Effect<Bully>]) -> Vec<(u64, Body)> {
     effects.iter().filter_map(send).collect()
 }
 
-fn events(effects: &[Effect<Bully>]) -> Vec<Event> {
+pub(super) fn events(effects: &[Effect<Bully>]) -> Vec<Event> {
     let event = |effect: &Effect<Bully>| {
         let Effect::Emit(event) = effect else { return None };
         (!matches!(event, Event::PeerUp { .. })).then_some(*event)
@@ -296,7 +296,8 @@ fn candidate_does_not_win_if_votes_arrive_too_late() {
 fn wiped_node_does_not_vote_until_it_knows_all_peer_terms() {
     let mut config = Config::new(Id(3), [1, 2].map(Id));
     config.quorum = true;
-    let mut node = Bully::recover(config, []).unwrap().without_memory();
+    let mut node = Bully::recover(config, []).unwrap();
+    node.await_peers(Term(0), node.config().peers.clone());
     step(&mut node, 0, Input::Started);
     let request_vote = |node: &mut Bully, ms, term| sent(&receive(node, ms, 2, term, Body::Claim { sent: at(ms) }));
     assert_eq!(request_vote(&mut node, 5000, 5), [], "it has not heard node 1");
@@ -534,4 +535,25 @@ fn node_id_must_be_an_unsigned_number() {
     for text in ["", "n1", "-1", "+1", " 1", "18446744073709551616"] {
         assert!(text.parse::<Id>().unwrap_err().to_string().contains("such as 3"), "{text}");
     }
+}
+
+#[test]
+fn draining_leader_keeps_its_lease_until_its_command_has_ended() {
+    let mut node = node(2, 3, |config| (config.quorum, config.drains) = (true, true));
+    fire_timeout(&mut node, 3000);
+    receive(&mut node, 3000, 1, 0, Body::Willing);
+    receive(&mut node, 3010, 1, 1, Body::Promise { sent: at(3000) });
+    let request_yield =
+        |node: &mut Bully, ms, term| events(&step(node, ms, Input::Requested(Command::Yield { term: Term(term) })));
+    assert_eq!(request_yield(&mut node, 3020, 1), [], "no node has asked");
+    assert!(events(&receive(&mut node, 3100, 3, 1, Body::Election)).contains(&Event::Handover { term: Term(1) }));
+    for now in (3500..30_000).step_by(500) {
+        receive(&mut node, now, 1, 1, Body::Following { sent: at(now) });
+        assert_eq!(events(&receive(&mut node, now, 3, 1, Body::Election)), []);
+        assert_eq!(node.leads_until(), Some(at(now + 1000)));
+    }
+    assert_eq!(request_yield(&mut node, 30_000, 0), [], "a response to an earlier handover");
+    let step_down = |reason| [Event::StepDown { term: Term(1), reason }];
+    assert_eq!(events(&fire_timeout(&mut node.clone(), 30_500)), step_down(Reason::LostQuorum));
+    assert_eq!(request_yield(&mut node, 30_000, 1), step_down(Reason::BetterIdStarted));
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use netbelt_protocols::bully::{Body, Command, Config, Id, Message, Rule, Term, Timer, invariants};
+use netbelt_protocols::bully::{Body, Command, Config, Id, Message, Rule, Term, Timer, invariants, keeps_majority};
 use netbelt_protocols::protocol::Input;
 use stateright::{Model, Property};
 
@@ -24,6 +24,12 @@ pub(crate) struct Scope {
     pub(crate) prompt: bool,
     /// If true, the `Alive` messages of nodes other than the leader are delivered. Otherwise they are lost.
     pub(crate) greetings: bool,
+    /// The nodes whose timeouts fire. If the list is empty, all do.
+    pub(crate) candidates: &'static [u64],
+    /// If true, a jump advances the clocks of all nodes.
+    pub(crate) has_one_clock: bool,
+    /// Numbers of nodes to which the list may shrink once, after an election. The nodes with the lowest ids stay.
+    pub(crate) shrinks_to: &'static [u64],
     /// Highest term to explore.
     pub(crate) terms: u64,
     pub(crate) budget: Budget,
@@ -33,6 +39,8 @@ pub(crate) struct Scope {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Hash)]
 pub(crate) struct Budget {
     pub(crate) crashes: u8,
+    /// Maximum number of times that a node restarts with an empty disk.
+    pub(crate) wipes: u8,
     pub(crate) heartbeats: u8,
     /// Maximum number of times that a node times out waiting for a message (`Timer::Silence`).
     pub(crate) silences: u8,
@@ -64,6 +72,9 @@ pub(crate) enum Action {
     Jump(Id),
     Sync(Id),
     Crash(Id),
+    Wipe(Id),
+    /// All nodes stop, and those up to this id start with the new list.
+    Shrink(Id),
     Resign(Id),
     Deliver(Envelope),
 }
@@ -80,6 +91,9 @@ impl Scope {
             cuts: &[],
             prompt: false,
             greetings: false,
+            candidates: &[],
+            has_one_clock: false,
+            shrinks_to: &[],
             terms: 1,
             budget: Budget { silences: 3, ..Budget::default() },
         }
@@ -92,13 +106,30 @@ impl Scope {
         ModelNode::new(config)
     }
 
+    fn shrink(&self, state: &mut State, last: Id) {
+        state.network.clear();
+        state.nodes.truncate(last.0 as usize);
+        let restart = |(node, id): (&mut ModelNode, Id)| {
+            let mut outputs = Vec::new();
+            node.change_list((1..=last.0).map(Id).filter(|peer| *peer != id).collect(), &mut outputs);
+            (id, outputs)
+        };
+        let restarts: Vec<_> = state.nodes.iter_mut().zip((1..).map(Id)).map(restart).collect();
+        for (id, outputs) in restarts {
+            self.apply_outputs(state, id, outputs);
+        }
+    }
+
     /// Updates `state` with the outputs of one node: the messages that the node sent, and the terms in which it became the leader.
     fn apply_outputs(&self, state: &mut State, from: Id, outputs: Vec<Output>) {
         for output in outputs {
             match output {
                 Output::Send(to, message) => {
                     let envelope = Envelope { from, to, message };
-                    let is_lost = self.cuts.contains(&(from.0, to.0)) || (is_greeting(&message) && !self.greetings);
+                    // A node that awaits its peers learns their terms from their greetings.
+                    let is_awaited = state.nodes[to.0 as usize - 1].machine.awaited_peers().contains(&from);
+                    let is_lost = self.cuts.contains(&(from.0, to.0))
+                        || (is_greeting(&message) && !self.greetings && !is_awaited);
                     if !is_lost && !state.network.contains(&envelope) {
                         state.network.push(envelope);
                         state.network.sort_by_cached_key(fingerprint);
@@ -125,16 +156,22 @@ impl Model for Scope {
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        let Budget { crashes, heartbeats, silences, resigns, hours } = state.remaining;
+        let Budget { crashes, wipes, heartbeats, silences, resigns, hours } = state.remaining;
         let is_quiet = state.network.is_empty() || !self.prompt;
         for (node, id) in state.nodes.iter().zip((1..).map(Id)) {
-            let may_elapse = silences > 0 && node.timers.contains(&Timer::Silence) && is_quiet;
+            let is_candidate = self.candidates.is_empty() || self.candidates.contains(&id.0);
+            let may_elapse = silences > 0 && is_candidate && node.timers.contains(&Timer::Silence) && is_quiet;
             actions.extend(may_elapse.then_some(Action::Elapse(id, Timer::Silence)));
             actions.extend((heartbeats > 0).then_some(Action::Elapse(id, Timer::Heartbeat)));
             actions.extend((hours > 0 && is_quiet).then_some(Action::Jump(id)));
             actions.extend(node.is_writing().then_some(Action::Sync(id)));
             actions.extend((crashes > 0).then_some(Action::Crash(id)));
+            actions.extend((wipes > 0 && node.disk.is_some()).then_some(Action::Wipe(id)));
             actions.extend((resigns > 0 && node.is_leader()).then_some(Action::Resign(id)));
+        }
+        if state.nodes.len() as u64 == self.nodes && !state.leaders.is_empty() {
+            let sizes = self.shrinks_to.iter().filter(|size| keeps_majority(state.nodes.len(), **size as usize));
+            actions.extend(sizes.map(|size| Action::Shrink(Id(*size))));
         }
         actions.extend(state.network.iter().copied().map(Action::Deliver));
     }
@@ -143,7 +180,13 @@ impl Model for Scope {
         let mut next = state.clone();
         let mut outputs = Vec::new();
         let id = match &action {
-            Action::Elapse(id, _) | Action::Jump(id) | Action::Sync(id) | Action::Crash(id) | Action::Resign(id) => *id,
+            Action::Elapse(id, _)
+            | Action::Jump(id)
+            | Action::Sync(id)
+            | Action::Crash(id)
+            | Action::Wipe(id)
+            | Action::Shrink(id)
+            | Action::Resign(id) => *id,
             Action::Deliver(envelope) => envelope.to,
         };
         let node = &mut next.nodes[id.0 as usize - 1];
@@ -155,10 +198,20 @@ impl Model for Scope {
                 }
                 node.elapse(*timer, &mut outputs);
             }
+            Action::Jump(_) if self.has_one_clock => {
+                next.remaining.hours -= 1;
+                next.nodes.iter_mut().for_each(ModelNode::jump);
+            }
             Action::Jump(_) => {
                 next.remaining.hours -= 1;
                 node.jump();
             }
+            Action::Wipe(_) => {
+                next.remaining.wipes -= 1;
+                node.wipe(&mut outputs);
+                next.network.retain(|envelope| envelope.from != id && envelope.to != id); // its connections have closed
+            }
+            Action::Shrink(_) => self.shrink(&mut next, id),
             Action::Sync(_) => node.sync(&mut outputs),
             Action::Crash(_) => {
                 next.remaining.crashes -= 1;
@@ -210,6 +263,16 @@ impl Model for Scope {
                 state.remaining.crashes < scope.budget.crashes && state.nodes.iter().any(ModelNode::is_leader)
             }));
         }
+        if self.budget.wipes > 0 {
+            properties.push(Property::sometimes("a wiped node has rejoined", |_, state: &State| {
+                state.remaining.wipes == 0 && state.nodes.iter().all(|node| node.disk.is_some())
+            }));
+        }
+        if !self.shrinks_to.is_empty() {
+            properties.push(Property::sometimes("a node of the new list leads", |scope: &Self, state: &State| {
+                (state.nodes.len() as u64) < scope.nodes && state.nodes.iter().any(ModelNode::is_leader)
+            }));
+        }
         if self.budget.resigns > 0 {
             properties
                 .push(Property::sometimes("a leader has resigned", |_, state: &State| state.remaining.resigns == 0));
@@ -234,6 +297,8 @@ impl fmt::Display for Action {
             Self::Jump(id) => write!(f, "{id}: an hour passes"),
             Self::Sync(id) => write!(f, "{id}: its promise is durable"),
             Self::Crash(id) => write!(f, "{id}: crashes and starts again"),
+            Self::Wipe(id) => write!(f, "{id}: starts again with an empty disk"),
+            Self::Shrink(id) => write!(f, "the nodes up to {id} start again without the others"),
             Self::Resign(id) => write!(f, "{id}: resigns"),
         }
     }

@@ -1,7 +1,8 @@
 //! Model checking of the Bully election: explores every order of events among a few nodes.
 //!
 //! `stateright` runs the real machine, [`netbelt_protocols::bully::Bully`], within the bounds of a [`Scope`]. The search covers timers in
-//! any order; reordered, lost and duplicated messages; slow disks; crashes that lose unsynced records; recovery; and leaders that resign.
+//! any order; reordered, lost and duplicated messages; slow disks; crashes that lose unsynced records; recovery; leaders that resign;
+//! wiped disks; and changed lists of nodes.
 //! With a quorum, a term never has two leaders. Without a quorum, the checker finds two leaders and prints the shortest path to that state.
 //!
 //! The model makes these simplifications, none of which hides a safety violation:
@@ -116,6 +117,35 @@ fn with_quorum_a_term_never_has_two_leaders() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn with_wiped_disk_a_term_never_has_two_leaders() {
+    let budget = Budget { wipes: 1, silences: 2, hours: 1, ..Budget::default() };
+    check(Scope {
+        name: "the bridge, and a wipe",
+        cuts: BRIDGE,
+        candidates: &[2, 3],
+        has_one_clock: true,
+        budget,
+        ..Scope::of(3)
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn with_changed_list_a_term_never_has_two_leaders() {
+    check(Scope {
+        name: "five nodes shrink, and only node 3 has seen the term",
+        cuts: &[(5, 1), (5, 2), (2, 4), (2, 5), (1, 5), (1, 4), (3, 4), (4, 3), (4, 1), (4, 2)],
+        candidates: &[2, 5],
+        has_one_clock: true,
+        shrinks_to: &[2, 3],
+        terms: 2,
+        budget: Budget { silences: 2, hours: 1, ..Budget::default() },
+        ..Scope::of(5)
+    });
+}
+
+#[test]
 fn term_can_have_two_leaders_if_quorum_is_off() {
     let steps = shortest_violation(&Scope { name: "classic, messages are lost", ..classic() }, ONE_LEADER_A_TERM);
     assert_eq!(steps.len(), 3, "the shortest way");
@@ -161,6 +191,7 @@ fn parse_scope(bounds: &str) -> Scope {
             "greetings" => scope.greetings = value > 0,
             "terms" => scope.terms = value,
             "crashes" => budget.crashes = value as u8,
+            "wipes" => budget.wipes = value as u8,
             "heartbeats" => budget.heartbeats = value as u8,
             "resigns" => budget.resigns = value as u8,
             "silences" => budget.silences = value as u8,

@@ -16,6 +16,8 @@ pub(crate) struct ModelNode {
     waiting: Vec<Waiting>,
     /// The vote on the node's disk, which survives a crash.
     pub(crate) disk: Option<Promise>,
+    /// The argument of [`Bully::await_peers`], after a wipe or a change of the list.
+    doubted: Option<Term>,
 }
 
 /// A record or output that is queued until a disk sync.
@@ -36,7 +38,8 @@ pub(crate) enum Output {
 impl ModelNode {
     pub(crate) fn new(config: Config) -> Self {
         let machine = Bully::recover(config, []).expect("the model's configuration works");
-        let mut node = Self { machine, timers: BTreeSet::new(), hours: 0, waiting: Vec::new(), disk: None };
+        let mut node =
+            Self { machine, timers: BTreeSet::new(), hours: 0, waiting: Vec::new(), disk: None, doubted: None };
         node.step(Input::Started, &mut Vec::new()); // the messages that the node sends at its start are dropped
         node
     }
@@ -65,7 +68,26 @@ impl ModelNode {
 
     /// Discards the unsynced records and restarts the node.
     pub(crate) fn crash(&mut self, outputs: &mut Vec<Output>) {
-        self.machine = Bully::recover(self.machine.config().clone(), self.disk).expect("it did before");
+        self.restart(self.machine.config().clone(), outputs);
+    }
+
+    pub(crate) fn wipe(&mut self, outputs: &mut Vec<Output>) {
+        self.disk = None;
+        self.doubted = Some(Term(0));
+        self.crash(outputs);
+    }
+
+    /// Restarts the node with other peers.
+    pub(crate) fn change_list(&mut self, peers: BTreeSet<Id>, outputs: &mut Vec<Output>) {
+        self.doubted = Some(self.disk.map_or(Term(0), |vote| vote.term));
+        self.restart(Config { peers, ..self.machine.config().clone() }, outputs);
+    }
+
+    fn restart(&mut self, config: Config, outputs: &mut Vec<Output>) {
+        self.machine = Bully::recover(config, self.disk).expect("it did before");
+        if let Some(doubted) = self.doubted {
+            self.machine.await_peers(doubted, self.machine.config().peers.clone());
+        }
         self.timers.clear();
         self.waiting.clear();
         self.step(Input::Started, outputs);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use netbelt_sim::bully::electors::{Electors, Figures};
+use netbelt_sim::faults::Kind;
 use netbelt_sim::run;
 use netbelt_sim::scenario::Plan;
 
@@ -35,6 +36,16 @@ fn every_seed_of_bully_simulation_is_safe() {
         sum.leaders > 5 * seeds && sum.commands > 3 * seeds && sum.elections > sum.leaders,
         "the runs must do something: {sum}"
     );
+}
+
+#[test]
+fn simulation_wipes_disks_changes_lists_and_hands_over() {
+    let kinds = ["wipe", "members", "handover"].map(Kind::Own);
+    let plan = Plan { faults: Some(kinds.into()), choices: [("quorum", "on".to_owned())].into(), ..Plan::default() };
+    let reports = [0, 1, 2, 3].map(|seed| run::<Electors>(seed, &plan).unwrap_or_else(|e| panic!("seed {seed}: {e}")));
+    for kind in kinds {
+        assert!(reports.iter().any(|report| report.faults.of(kind) > 0), "{kind:?}");
+    }
 }
 
 #[test]

@@ -88,6 +88,11 @@ impl PeerRejected {
                  cannot elect one, keep the data directory of {me}, and {}",
                 names.lost_directory()
             ),
+            Self::Emptied { me, peer, .. } if membership == Membership::Fixed => {
+                format!(
+                    "{peer} has a new, empty data directory. It rejoins once {me} reaches it at its address in {peers}"
+                )
+            }
             Self::Emptied { me, peer, cluster } => format!(
                 "{peer} has a new, empty data directory, and {me} has data{}. Keep the data directory of {me}, and {}",
                 cluster.map(|cluster| format!(" of cluster {cluster}")).unwrap_or_default(),

@@ -1,42 +1,38 @@
 //! Starts a node of the bully election.
 
+mod recovery;
+
 use std::collections::BTreeMap;
 use std::future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use netbelt_protocols::bully::{self, Bully, Event, Id, Promise, Term};
+use netbelt_protocols::bully::{self, Bully, Event, Id, Term};
 use netbelt_protocols::defaults::CONNECT_TIMEOUT;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use self::recovery::{Recovered, recover};
 use super::error::{Error, entropy};
 use super::reach::warn_if_unreachable;
 use super::site::{Node, Site};
-use super::storage::{open_log, replay, set_members, start_writer};
 use super::waiting::{wait_until_admitted, warn_once};
-use crate::http::bully::{
-    Api, BullyProtocol, CommandState, FailedRuns, NodeInfo, PROTOCOL, Publisher, name_of, timeout_warning,
-};
+use crate::http::bully::{Api, BullyProtocol, CommandState, FailedRuns, NodeInfo, Publisher, name_of, timeout_warning};
 use crate::http::feed::Feed;
 use crate::http::roster::Settings;
 use crate::net::advertise::ServerAddress;
-use crate::net::disk::{self, Log};
+use crate::net::disk;
 use crate::net::driver::{Driver, Handle};
 use crate::net::fault_injection::FaultyTransport;
-use crate::net::identity::data_dir::DataDir;
-use crate::net::identity::known_peers::{KnownPeers, Membership};
 use crate::net::links::Links;
-use crate::net::writer::{self, RecordKind};
-
-/// Each record replaces all earlier records.
-const RECORDS: RecordKind<Promise> = RecordKind { entries: |_| 1, begins: |_| true, completes: |_| true };
 
 pub struct Config {
     pub machine: bully::Config,
     /// True if the user has set the timeout, which then does not follow the network.
     pub has_fixed_timeout: bool,
     pub peers: BTreeMap<Id, String>,
+    /// False if the node needs no data directory: it runs without a quorum, or is alone.
+    pub stores_votes: bool,
     /// Lead only in terms above this one.
     pub first_term: Term,
     /// Delay and loss rate of outgoing messages, for experiments.
@@ -54,16 +50,12 @@ pub fn start(
     mut on_event: Box<dyn FnMut(Event, Term) + Send>,
     on_stop: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(Node, Handle<Bully>, Instant), Error> {
-    let (mut machine, stored) = recover(&site, &config)?;
+    let Recovered { mut machine, writer, memory } = recover(&site, &config)?;
     if config.has_fixed_timeout {
         machine.fix_timeouts();
     }
     let Config { machine: settings, peers, faults: (delay, loss), command, failed_runs, .. } = config;
-    let (mut known, mut writer) = (None, None);
-    if let Some((dir, log, peers)) = stored {
-        writer = Some(start_writer(log, Some(&peers), RECORDS, dir)?);
-        known = Some(Arc::new(peers));
-    }
+    let known = memory.as_ref().map(|memory| Arc::clone(&memory.known));
     let ((writer, disk), links, feed, tasks) = (writer.unzip(), Links::default(), Feed::default(), site.tasks());
     let addrs = peers.iter().map(|(id, addr)| (name_of(*id), addr.clone())).collect();
     let roster =
@@ -73,6 +65,11 @@ pub fn start(
     let on_event = move |event: Event| {
         if let (Some(known), Event::Leader { term, .. }) = (&known, event) {
             known.has_seen_term(term.0);
+        }
+        if let (Some(known), Event::PeerUp { peer }) = (&known, event)
+            && let Err(error) = known.record_voter(&peer.to_string())
+        {
+            tracing::warn!("{error}");
         }
         on_event(event, publisher.term());
         publisher.on_event(event);
@@ -104,6 +101,10 @@ pub fn start(
     tasks.spawn(async move {
         let start_up = async {
             wait_until_admitted(&roster, settings.timeout.min(CONNECT_TIMEOUT)).await?;
+            if let Some(memory) = memory {
+                let (doubted, peers) = memory.enter_cluster()?;
+                let _ = machine.configure(move |machine| machine.await_peers(doubted, peers)).await;
+            }
             roster.start();
             let _ = machine.start().await; // fails only if the driver has stopped
             future::pending::<Result<(), Error>>().await
@@ -137,41 +138,4 @@ fn shared_settings(config: &bully::Config, peers: &BTreeMap<Id, String>) -> Sett
         ("timeout", Settings::time(config.timeout)),
         ("grace", Settings::time(config.grace)),
     ])
-}
-
-type Stored = (DataDir, Log, KnownPeers);
-
-/// Creates the machine. Only a node with a quorum has a data directory.
-fn recover(site: &Site, config: &Config) -> Result<(Bully, Option<Stored>), Error> {
-    let machine = |promise| Bully::recover(config.machine.clone(), promise).map_err(Error::config);
-    if !config.machine.quorum {
-        return Ok((machine(None)?, None));
-    }
-    let peers = config.peers.iter().map(|(id, addr)| (id.to_string(), addr.clone()));
-    let members = peers.chain([(site.id.to_string(), site.addr.to_string())]).collect();
-    let mut dir = site.open_data_dir(PROTOCOL, &members)?;
-    let (mut log, mut promise) = (open_log(&dir.log())?, None);
-    replay(&dir.log(), log.by_ref(), |latest: Promise| {
-        promise = Some(latest); // the latest record has the highest term
-        Ok(())
-    })?;
-    let (mut log, _) = log.finish()?;
-    let mut known = site.known_peers(&dir)?.with_membership(Membership::Fixed);
-    // A stored vote normally proves that this node has taken part in the cluster. While a new cluster is being founded, the vote proves
-    // nothing, because `first_term` also stores a vote.
-    let has_begun = known.has_waited() || (promise.is_some() && !dir.is_founding());
-    let newest = promise.map_or(Term(0), |promise| promise.term);
-    set_members(&mut dir, &members, has_begun, newest.0)?;
-    // With a stored vote in `first_term`, the node can lead only in higher terms, even after a restart.
-    if config.first_term > newest {
-        writer::write_now(&mut log, promise.insert(Promise { term: config.first_term, to: config.machine.id }))?;
-    }
-    known.has_seen_term(newest.0);
-    if dir.is_founding() && !has_begun {
-        known = known.waiting_for(config.peers.keys().map(Id::to_string).collect(), site.peers_have_no_data);
-    } else {
-        site.log_needless_founding();
-    }
-    let machine = machine(promise)?;
-    Ok((if site.peers_have_no_data { machine } else { machine.without_memory() }, Some((dir, log, known))))
 }
