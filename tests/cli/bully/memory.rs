@@ -118,8 +118,8 @@ fn majority_starts_without_peer_that_has_no_data() {
 
 #[test]
 fn node_rejects_directory_without_its_log() {
-    let mut electors = Electors::of(1, &TIMES).with_flag("--quorum").started();
-    electors.wait_for(1);
+    let mut electors = Electors::of(3, &TIMES).started();
+    wait_for_votes(&electors, 3);
     electors.kill(1);
     fs::remove_dir_all(electors.dir().join("1.bully/log")).unwrap();
     run(electors.invocation(1)).expect(6).expect_stderr(&["its files were deleted"]);

@@ -1,23 +1,23 @@
 //! Starts a node of the bully election.
 
+mod config;
 mod recovery;
 
 use std::collections::BTreeMap;
 use std::future;
 use std::sync::Arc;
-use std::time::Duration;
 
 use netbelt_protocols::bully::{self, Bully, Event, Id, Term};
 use netbelt_protocols::defaults::CONNECT_TIMEOUT;
-use tokio::sync::watch;
 use tokio::time::Instant;
 
+pub use self::config::Config;
 use self::recovery::{Recovered, recover};
 use super::error::{Error, entropy};
 use super::reach::warn_if_unreachable;
 use super::site::{Node, Site};
 use super::waiting::{wait_until_admitted, warn_once};
-use crate::http::bully::{Api, BullyProtocol, CommandState, FailedRuns, NodeInfo, Publisher, name_of, timeout_warning};
+use crate::http::bully::{Api, BullyProtocol, NodeInfo, Publisher, name_of, timeout_warning};
 use crate::http::feed::Feed;
 use crate::http::roster::Settings;
 use crate::net::advertise::ServerAddress;
@@ -25,22 +25,6 @@ use crate::net::disk;
 use crate::net::driver::{Driver, Handle};
 use crate::net::fault_injection::FaultyTransport;
 use crate::net::links::Links;
-
-pub struct Config {
-    pub machine: bully::Config,
-    /// True if the user has set the timeout, which then does not follow the network.
-    pub has_fixed_timeout: bool,
-    pub peers: BTreeMap<Id, String>,
-    /// False if the node needs no data directory: it runs without a quorum, or is alone.
-    pub stores_votes: bool,
-    /// Lead only in terms above this one.
-    pub first_term: Term,
-    /// Delay and loss rate of outgoing messages, for experiments.
-    pub faults: (Duration, f64),
-    /// The state of the leader's command, for the status.
-    pub command: watch::Receiver<Option<CommandState>>,
-    pub failed_runs: watch::Receiver<FailedRuns>,
-}
 
 /// Returns the node, its machine, and the origin of the machine's time. `on_stop` runs at the start of the shutdown.
 /// `on_event` also gets the term before the event.

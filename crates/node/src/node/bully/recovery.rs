@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use netbelt_protocols::bully::{Bully, Id, Promise, Term, keeps_majority};
 
-use super::Config;
+use super::config::Config;
 use crate::http::bully::PROTOCOL;
 use crate::net::identity::data_dir::DataDir;
 use crate::net::identity::known_peers::{KnownPeers, Membership};

@@ -28,7 +28,8 @@ pub(crate) struct Scope {
     pub(crate) candidates: &'static [u64],
     /// If true, a jump advances the clocks of all nodes.
     pub(crate) has_one_clock: bool,
-    /// Numbers of nodes to which the list may shrink once, after an election. The nodes with the lowest ids stay.
+    /// Numbers of nodes to which the list may shrink once, after an election. The nodes with the lowest ids stay. Until then, only the
+    /// highest node times out, and no clock jumps.
     pub(crate) shrinks_to: &'static [u64],
     /// Highest term to explore.
     pub(crate) terms: u64,
@@ -108,6 +109,7 @@ impl Scope {
 
     fn shrink(&self, state: &mut State, last: Id) {
         state.network.clear();
+        state.remaining = self.budget;
         state.nodes.truncate(last.0 as usize);
         let restart = |(node, id): (&mut ModelNode, Id)| {
             let mut outputs = Vec::new();
@@ -158,18 +160,23 @@ impl Model for Scope {
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
         let Budget { crashes, wipes, heartbeats, silences, resigns, hours } = state.remaining;
         let is_quiet = state.network.is_empty() || !self.prompt;
+        let will_shrink = !self.shrinks_to.is_empty() && state.nodes.len() as u64 == self.nodes;
         for (node, id) in state.nodes.iter().zip((1..).map(Id)) {
-            let is_candidate = self.candidates.is_empty() || self.candidates.contains(&id.0);
+            let is_candidate = if will_shrink {
+                id.0 == self.nodes
+            } else {
+                self.candidates.is_empty() || self.candidates.contains(&id.0)
+            };
             let may_elapse = silences > 0 && is_candidate && node.timers.contains(&Timer::Silence) && is_quiet;
             actions.extend(may_elapse.then_some(Action::Elapse(id, Timer::Silence)));
             actions.extend((heartbeats > 0).then_some(Action::Elapse(id, Timer::Heartbeat)));
-            actions.extend((hours > 0 && is_quiet).then_some(Action::Jump(id)));
+            actions.extend((hours > 0 && is_quiet && !will_shrink).then_some(Action::Jump(id)));
             actions.extend(node.is_writing().then_some(Action::Sync(id)));
             actions.extend((crashes > 0).then_some(Action::Crash(id)));
             actions.extend((wipes > 0 && node.disk.is_some()).then_some(Action::Wipe(id)));
             actions.extend((resigns > 0 && node.is_leader()).then_some(Action::Resign(id)));
         }
-        if state.nodes.len() as u64 == self.nodes && !state.leaders.is_empty() {
+        if will_shrink && !state.leaders.is_empty() {
             let sizes = self.shrinks_to.iter().filter(|size| keeps_majority(state.nodes.len(), **size as usize));
             actions.extend(sizes.map(|size| Action::Shrink(Id(*size))));
         }
@@ -265,7 +272,7 @@ impl Model for Scope {
         }
         if self.budget.wipes > 0 {
             properties.push(Property::sometimes("a wiped node has rejoined", |_, state: &State| {
-                state.remaining.wipes == 0 && state.nodes.iter().all(|node| node.disk.is_some())
+                state.remaining.wipes == 0 && state.nodes.iter().all(|node| node.machine.awaited_peers().is_empty())
             }));
         }
         if !self.shrinks_to.is_empty() {

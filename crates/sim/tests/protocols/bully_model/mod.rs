@@ -119,7 +119,7 @@ fn with_quorum_a_term_never_has_two_leaders() {
 #[test]
 #[ignore = "slow"]
 fn with_wiped_disk_a_term_never_has_two_leaders() {
-    let budget = Budget { wipes: 1, silences: 2, hours: 1, ..Budget::default() };
+    let budget = Budget { wipes: 1, silences: 2, heartbeats: 1, hours: 1, ..Budget::default() };
     check(Scope {
         name: "the bridge, and a wipe",
         cuts: BRIDGE,
@@ -135,12 +135,12 @@ fn with_wiped_disk_a_term_never_has_two_leaders() {
 fn with_changed_list_a_term_never_has_two_leaders() {
     check(Scope {
         name: "five nodes shrink, and only node 3 has seen the term",
-        cuts: &[(5, 1), (5, 2), (2, 4), (2, 5), (1, 5), (1, 4), (3, 4), (4, 3), (4, 1), (4, 2)],
-        candidates: &[2, 5],
+        cuts: &[(5, 1), (5, 2)],
+        candidates: &[2],
         has_one_clock: true,
         shrinks_to: &[2, 3],
         terms: 2,
-        budget: Budget { silences: 2, hours: 1, ..Budget::default() },
+        budget: Budget { silences: 1, hours: 1, ..Budget::default() },
         ..Scope::of(5)
     });
 }

@@ -41,7 +41,8 @@ fn every_seed_of_bully_simulation_is_safe() {
 #[test]
 fn simulation_wipes_disks_changes_lists_and_hands_over() {
     let kinds = ["wipe", "members", "handover"].map(Kind::Own);
-    let plan = Plan { faults: Some(kinds.into()), choices: [("quorum", "on".to_owned())].into(), ..Plan::default() };
+    let choices = [("quorum", "on".to_owned()), ("sticky", "off".to_owned())].into();
+    let plan = Plan { nodes: 3, faults: Some([&kinds[..], &[Kind::Crash]].concat()), choices, ..Plan::default() };
     let reports = [0, 1, 2, 3].map(|seed| run::<Electors>(seed, &plan).unwrap_or_else(|e| panic!("seed {seed}: {e}")));
     for kind in kinds {
         assert!(reports.iter().any(|report| report.faults.of(kind) > 0), "{kind:?}");
