@@ -141,7 +141,10 @@ impl Failures {
     fn publish(&self) {
         // The first healthy run of a leader shows whether the cause was shared. An earlier restart may interrupt that run for nothing.
         let warning = self.keeps_failing().then(|| {
-            let what = if self.is_ended_by_check { "its check".to_owned() } else { format!("in its last {} runs", self.count) };
+            let what = match &self.status.borrow().check_failure {
+                Some(why) if self.is_ended_by_check => format!("its check ({why})"),
+                Some(_) | None => format!("in its last {} runs", self.count),
+            };
             format!(
                 "the command has failed {what} here, so this node leads only if no other node runs it. Fix the cause, and restart this running node only if it still warns after the command has worked on the leader for over a minute"
             )

@@ -71,6 +71,16 @@ fn bully_elect_gives_the_reason_for_an_election() {
 }
 
 #[test]
+fn bully_elect_gives_the_reason_for_a_failed_check() {
+    let flags = ["--check", "[ ! -e broken ]", "--check-interval", "50ms", "--check-start-period", "0s"];
+    let electors = Electors::of(1, &flags).with_command(&["sleep", "1000"]).started();
+    let mut events = Events::open(electors.addr(1));
+    std::fs::write(electors.dir().join("broken"), "").unwrap();
+    let event = events.until(|event| event["event"] == "warning");
+    assert!(event["warning"].as_str().unwrap().contains("has failed its check (exit code 1)"), "{event}");
+}
+
+#[test]
 fn status_shows_age_of_leadership_and_last_fsync() {
     let (raft, replicas) = (Cluster::of_three(), Replicas::of_three(&[]));
     for addr in [raft.addr(raft.leader()), replicas.addr(replicas.put_at_leader("key", "1"))] {

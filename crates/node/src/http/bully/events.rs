@@ -1,8 +1,23 @@
 //! Converts the events of the election into the events of `GET /events`.
 
+use tokio::sync::watch;
+
+use super::status::FailedRuns;
 use crate::http::feed::Feed;
 use netbelt_client::documents::{Name, NodeEvent, RoleEvent};
 use netbelt_protocols::bully::{Event, Id, Reason, RoleName, Rule, Term};
+
+/// Publishes each change of the warning about the command of node `id`.
+pub(crate) async fn publish_warnings(feed: Feed, id: Id, mut failed_runs: watch::Receiver<FailedRuns>) {
+    let mut published = None;
+    while failed_runs.changed().await.is_ok() {
+        let warning = failed_runs.borrow_and_update().warning.clone();
+        if warning != published {
+            published.clone_from(&warning);
+            feed.publish(id.0, &NodeEvent::Warning { warning });
+        }
+    }
+}
 
 /// Publishes the events of one node.
 #[derive(Debug)]

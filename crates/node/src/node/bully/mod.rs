@@ -17,7 +17,7 @@ use super::error::{Error, entropy};
 use super::reach::warn_if_unreachable;
 use super::site::{Node, Site};
 use super::waiting::{wait_until_admitted, warn_once};
-use crate::http::bully::{Api, BullyProtocol, NodeInfo, Publisher, name_of, timeout_warning};
+use crate::http::bully::{Api, BullyProtocol, NodeInfo, Publisher, name_of, publish_warnings, timeout_warning};
 use crate::http::feed::Feed;
 use crate::http::roster::Settings;
 use crate::net::advertise::ServerAddress;
@@ -61,6 +61,7 @@ pub fn start(
     let transport = FaultyTransport::new(links.clone(), delay, loss, entropy()?);
     let (driver, handle) = Driver::new(machine, entropy()?, site.busy_poll, writer, transport, on_event);
     links.measure_for(&handle, settings.heartbeat);
+    tasks.spawn(publish_warnings(feed.clone(), settings.id, failed_runs.clone()));
     tasks.spawn(warn_once(handle.clone(), timeout_warning));
 
     let (addr, names, epoch) = (site.addr.to_string(), site.host_names(), driver.epoch());

@@ -3,7 +3,9 @@
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use netbelt_protocols::bully::{Body, Command, Config, Id, Message, Rule, Term, Timer, invariants, keeps_majority};
+use netbelt_protocols::bully::{
+    Body, Command, Config, Id, Message, Promise, Rule, Term, Timer, invariants, keeps_majority,
+};
 use netbelt_protocols::protocol::Input;
 use stateright::{Model, Property};
 
@@ -104,7 +106,14 @@ impl Scope {
         let others = (1..=self.nodes).filter(|other| *other != id).map(Id);
         let config =
             Config { quorum: self.quorum, sticky: self.sticky, rule: self.rule, ..Config::new(Id(id), others) };
-        ModelNode::new(config)
+        let mut node = ModelNode::new(config);
+        if !self.shrinks_to.is_empty() {
+            // All nodes have voted in term 1 an hour ago, so that none resembles a wiped one.
+            node.disk = Some(Promise { term: Term(1), to: Id(self.nodes) });
+            node.crash(&mut Vec::new());
+            node.jump();
+        }
+        node
     }
 
     fn shrink(&self, state: &mut State, last: Id) {

@@ -134,12 +134,12 @@ fn with_wiped_disk_a_term_never_has_two_leaders() {
 #[ignore = "slow"]
 fn with_changed_list_a_term_never_has_two_leaders() {
     check(Scope {
-        name: "five nodes shrink, and only node 3 has seen the term",
+        name: "five nodes shrink, and only node 3 has seen term 2",
         cuts: &[(5, 1), (5, 2)],
         candidates: &[2],
         has_one_clock: true,
         shrinks_to: &[2, 3],
-        terms: 2,
+        terms: 3,
         budget: Budget { silences: 1, hours: 1, ..Budget::default() },
         ..Scope::of(5)
     });

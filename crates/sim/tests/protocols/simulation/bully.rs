@@ -22,7 +22,8 @@ fn run_seeds(seeds: impl IntoIterator<Item = u64>) -> Figures {
 
 #[test]
 fn chosen_seeds_of_bully_simulation_are_safe() {
-    let sum = run_seeds([0, 1, 8, 10, 18]);
+    // Each seed is the first to find one of the known bugs `bully_*`.
+    let sum = run_seeds([0, 1, 8, 9, 13, 23, 24, 35, 62, 86, 91, 163]);
     assert!(sum.leaders > 5 && sum.commands > 3, "the runs must do something: {sum}");
 }
 
