@@ -3,8 +3,8 @@
 # lost, for raft-node and for each rule and replication mode of replica-node. bully-elect gets the same faults, and an outage of its
 # service's database. Afterwards, the warnings of all nodes must end. Prints PASS or FAIL.
 #
-#   scripts/chaos.sh ["raft"] ["bully"] ["vote semi-sync"]..    default: all
-#   ROUNDS=10   faults for each cluster      SEED=1   repeats the same faults (the writes depend on the speed of the machine)
+#   scripts/chaos.sh ["raft"] ["bully"] ["replica"] ["lowest async"]..    default: all. "replica" has no options of mode
+#   ROUNDS=10   faults for each cluster      NODES=3      SEED=1   repeats the same faults (the writes depend on the speed of the machine)
 set -eu
 name=chaos
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -13,7 +13,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 begin_replicas
 find_tools replica-node raft-node raft-ctl bully-elect
 rounds=${ROUNDS:-10} seed=$((${SEED:-$(now_ms)} % 2147483648)) # keeps the multiplication in `random` within 64 bits
-[ $# -gt 0 ] || set -- raft bully 'vote sync' 'vote semi-sync' 'vote async' 'lowest sync' 'lowest semi-sync' 'lowest async'
+[ $# -gt 0 ] || set -- raft bully replica 'vote sync' 'vote async' 'lowest sync' 'lowest semi-sync' 'lowest async'
 end_with end_chaos
 end_chaos() {
     [ ! -d "$work" ] || touch "$work/stop"
@@ -28,18 +28,20 @@ random() {
     drawn=$((seed / 65536 % $1))
 }
 
-# start MODE: starts a cluster of three nodes. MODE is `raft`, `bully`, or a rule and a replication mode of replica-node.
+# start MODE: starts a cluster. MODE is `raft`, `bully`, `replica`, or a rule and a replication mode of replica-node.
 start() {
     if [ "$1" = raft ]; then
-        port=$((port + 3))
+        port=$((port + size))
         export RAFT_DIR="$work/raft" RAFT_PORT=$port
-        "$root/scripts/raft-cluster.sh" up 3
+        "$root/scripts/raft-cluster.sh" up "$size"
     elif [ "$1" = bully ]; then
-        port=$((port + 3))
+        port=$((port + size))
         rm -rf "$work"/n?.bully
         touch "$work/database"
-        for node in n1 n2 n3; do electors restart "$node"; done
-        check "the service runs on the highest node" eventually serves n3
+        for node in $members; do electors restart "$node"; done
+        check "the service runs on the highest node" eventually serves "n$size"
+    elif [ "$1" = replica ]; then
+        fresh replica '' '' 400ms..500ms
     else
         fresh "$(echo "$1" | tr ' ' -)" "${1% *}" "${1#* }" 400ms..500ms
     fi
@@ -58,7 +60,7 @@ electors() {
     restart)
         # shellcheck disable=SC2016  # the service's shell expands it
         "$NETBELT_BIN/bully-elect" --id "${2#n}" --listen "127.0.0.1:$((port + ${2#n} - 1))" --data-dir "$work/$2.bully" \
-            --peer "1=127.0.0.1:$port,2=127.0.0.1:$((port + 1)),3=127.0.0.1:$((port + 2))" --restart --cut \
+            --peer "$(for peer in $members; do echo "${peer#n}=$(url "$peer" | cut -d / -f 3)"; done | paste -sd , -)" --restart --cut \
             -- sh -c 'while [ -e "$0" ]; do sleep 0.2; done; exit 1' "$work/database" >>"$work/$2.log" 2>&1 &
         echo $! >"$work/$2.pid"
         eventually ask_of "$2" /livez || fail "$2 does not start: $(tail -n 1 "$work/$2.log")"
@@ -69,9 +71,9 @@ electors() {
         ;;
     pause) kill -STOP "$(cat "$work/$2.pid")" ;;
     resume) kill -CONT "$(cat "$work/$2.pid")" ;;
-    cut) ask_of "$2" /cut -f -o /dev/null -d "$(jq -n --arg own "${2#n}" '{peers: (["1", "2", "3"] - [$own])}')" ;;
-    heal) for member in n1 n2 n3; do ask_of "$member" /cut -f -o /dev/null -d '{"peers":[]}'; done ;;
-    down) for member in n1 n2 n3; do [ ! -e "$work/$member.pid" ] || electors kill "$member"; done ;;
+    cut) ask_of "$2" /cut -f -o /dev/null -d "$(jq -n --arg own "${2#n}" "{peers: ([range($size) + 1 | tostring] - [\$own])}")" ;;
+    heal) for member in $members; do ask_of "$member" /cut -f -o /dev/null -d '{"peers":[]}'; done ;;
+    down) for member in $members; do [ ! -e "$work/$member.pid" ] || electors kill "$member"; done ;;
     esac
 }
 serves() { ask_of "$1" /status | is '.command != null'; }
@@ -97,15 +99,15 @@ write_to() {
 
 # Injects one random fault, and ends the fault after a random delay.
 disturb() {
-    random 3 && node=n$((drawn + 1))
+    random "$size" && node=n$((drawn + 1))
     random 4
     case $drawn in
     0) nodes kill "$node" && end_fault="restart $node" ;;
     1) nodes pause "$node" && end_fault="resume $node" ;;
     2) nodes cut "$node" && end_fault=heal ;;
     3)
-        for node in n1 n2 n3; do nodes kill "$node"; done
-        for node in n1 n2 n3; do nodes restart "$node"; done
+        for node in $members; do nodes kill "$node"; done
+        for node in $members; do nodes restart "$node"; done
         end_fault=''
         ;;
     esac
@@ -125,7 +127,7 @@ disturb_repeatedly() {
 
 # Prints the problems of all nodes, except those that need an operator: unsafe settings, and this machine's disk.
 warnings() {
-    for member in n1 n2 n3; do
+    for member in $members; do
         ask_of "$member" /status || echo '{"health":"a node does not answer","warnings":[]}'
     done | jq -r '(.health | select(. != "ok")), .warnings[] | select(contains("without --rule vote") or contains("nearly full") | not)'
 }
@@ -142,7 +144,7 @@ disturb_electors() {
     check "an outage of the database reaches the lowest node" eventually has_failed n1
     touch "$work/database"
     check_warnings_end
-    check "the service returns to the highest node" eventually serves n3
+    check "the service returns to the highest node" eventually serves "n$size"
     electors down
 }
 
@@ -159,7 +161,7 @@ for mode in "$@"; do
     fi
     rm -f "$work/stop" "$work"/answers.*
     writers=''
-    for node in n1 n2 n3; do
+    for node in $members; do
         write_to "$node" &
         writers="$writers $!"
     done
@@ -184,7 +186,7 @@ for mode in "$@"; do
         check "each lost write is in rejected/" [ "$saved" -eq "$lost" ]
     fi
     case $mode in
-    raft | 'vote sync' | 'vote semi-sync') check "no acknowledged write is lost" [ "$lost" -eq 0 ] ;;
+    raft | replica | 'vote sync' | 'vote semi-sync') check "no acknowledged write is lost" [ "$lost" -eq 0 ] ;;
     esac
     row "$mode" "$all" "$kept" "$lost" "$saved" >>"$work/table"
     nodes down

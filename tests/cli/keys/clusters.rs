@@ -36,7 +36,7 @@ fn replica_node_and_bully_elect_take_the_same_key() {
             // replica-node requests the name of a peer that has none in --peer.
             let name = if prefix.is_empty() { format!("{}=", 2 - own) } else { String::new() };
             command.args(["--peer", &format!("{name}{}", addrs[1 - own]), "--heartbeat", "100ms"]).current_dir(&keys.0);
-            command.args(prefix.is_empty().then_some("--no-quorum"));
+            command.arg(if prefix.is_empty() { "--no-quorum" } else { "--rule=lowest" });
             Server::start(command)
         });
         wait_for_view(&keys, addrs[0], &["client"], "2 of 2 nodes answer, 1 more may fail");

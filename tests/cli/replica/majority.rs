@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::common::cluster::status;
+use crate::common::http::{Http, request};
 use crate::common::replicas::Replicas;
 use crate::common::{eventually, replica_node, run, throughout};
 
@@ -38,9 +39,13 @@ fn killed_leader_is_replaced_without_the_election_timeout() {
 fn leader_that_is_cut_off_gives_no_current_answer() {
     let replicas = Replicas::of_three(&["--cut"]);
     replicas.put(0, "a", "1");
-    assert_eq!(replicas.get(0, "/keys").expect(200).header("netbelt-current"), Some("true"));
     replicas.wait_for(1, "a", Some("1"));
-    assert_eq!(replicas.get(1, "/keys").expect(200).header("netbelt-current"), Some("false"));
+    for (number, is_current) in [(0, "true"), (1, "false")] {
+        let mut connection = Http::connect(replicas.addr(number)).unwrap();
+        connection.send(request("GET", "/keys", &["connection: close"], b"")).unwrap();
+        let response = String::from_utf8(connection.until_closed().unwrap()).unwrap();
+        assert!(response.contains(&format!("netbelt-current: {is_current}")), "{response}");
+    }
     replicas.partition(&[&[1, 2], &[0], &[0]]);
     for path in ["/key/a?timeout=100ms", "/key/missing?timeout=100ms"] {
         let read = replicas.get(0, path);
