@@ -11,6 +11,8 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/replica-lib.sh
 . "$root/scripts/replica-lib.sh"
 begin_replicas
+size=${NODES:-3}
+members=$(seq -f n%g "$size")
 find_tools replica-node raft-node raft-ctl bully-elect
 rounds=${ROUNDS:-10} seed=$((${SEED:-$(now_ms)} % 2147483648)) # keeps the multiplication in `random` within 64 bits
 [ $# -gt 0 ] || set -- raft bully replica 'vote sync' 'vote async' 'lowest sync' 'lowest semi-sync' 'lowest async'

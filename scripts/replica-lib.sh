@@ -21,8 +21,7 @@ end_replicas() {
     rm -rf "$work"
 }
 
-size=${NODES:-3}
-members=$(seq -f n%g "$size" | xargs)
+size=3 members="n1 n2 n3"
 replicas() { "$root/scripts/replica-cluster.sh" "$@"; }
 # fresh NAME RULE MODE TIMEOUT: stops the previous cluster, and starts the `members` without data. The heartbeat interval is a
 # quarter of TIMEOUT. The default times are too slow for a script.

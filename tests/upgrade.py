@@ -283,6 +283,26 @@ def upgrade_electors():
     print("bully-elect is upgraded, with the terms", terms)
 
 
+def upgrade_default_electors():
+    """The defaults of 0.7.0 have no quorum, so all nodes stop for the upgrade."""
+    peers = [f"--peer={number + 1}=127.0.0.1:{PORTS[number]}" for number in range(3)]
+    options = [[f"--id={number + 1}", f"--listen=127.0.0.1:{PORTS[number]}", *peers] for number in range(3)]
+    terms = []
+    for build in [OLD, NEW]:
+        for number in range(3):
+            spawn(number, build, "bully-elect", *options[number])
+        until(lambda: call(2, "GET", "/leader")[0] == 200)
+        terms.append(call(2, "GET", "/leader")[1]["term"])
+        if build == OLD:
+            processes[0].terminate()
+            processes.pop(0).wait()
+            single = subprocess.run([f"{NEW}/bully-elect", *options[0]], cwd=HOME.name, capture_output=True, text=True, timeout=60, check=False)
+            assert single.returncode == 5 and "stop all nodes" in single.stderr and "--no-quorum" in single.stderr, single
+        end_processes()
+    assert terms[0] < terms[1], terms
+    print("bully-elect with its defaults is upgraded by a stop of all nodes, with the terms", terms)
+
+
 def mix_dht():
     nodes = [f"127.0.0.1:{port}" for port in PORTS[:2]]
     for pair in [(OLD, NEW), (NEW, OLD)]:
@@ -330,7 +350,7 @@ def end_processes():
 
 os.environ.update(HOME=HOME.name, XDG_STATE_HOME=HOME.name, XDG_CONFIG_HOME=HOME.name, PATH=f"{HOME.name}:{os.environ['PATH']}")
 try:
-    for scenario in [upgrade_etcd, compare_hashes, upgrade_raft, upgrade_replicas, upgrade_default_replicas, upgrade_electors, mix_dht, mix_sync]:
+    for scenario in [upgrade_etcd, compare_hashes, upgrade_raft, upgrade_replicas, upgrade_default_replicas, upgrade_electors, upgrade_default_electors, mix_dht, mix_sync]:
         scenario()
         end_processes()
         shutil.rmtree(HOME.name)

@@ -18,7 +18,7 @@ const USUAL_OPTIONS: [(&str, &str); 21] = [
     ("raft-ctl", "nodes key-file"),
     ("raft-ctl lock", "no-wait wait ttl show value nodes"),
     ("raft-node", "id listen peer join data-dir key-file"),
-    ("replica-node", "id listen peer rule replication data-dir key-file"),
+    ("replica-node", "id listen peer rule data-dir key-file"),
     ("sync-peer once", "with send-only ignore gitignore receive-only dry-run peer timeout listen rate"),
     ("sync-peer run", "with ignore gitignore receive-only peer listen rate keep max-size"),
     ("tcp-echo bench", "conns size duration rate window frame interval"),

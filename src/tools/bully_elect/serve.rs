@@ -121,7 +121,7 @@ fn failure(error: Error) -> Failure {
     let Error::OtherMembers { dir, stored, given, term } = error else { return node_failure(error) };
     Failure::local(format!(
         "{} belongs to the nodes {}, and {} and --id name {}, which is no majority of the old nodes with their directories. Keep more \
-         of them; or, to accept that the others may run the command too, start all nodes with empty directories and --first-term {}",
+         of them, and let the old list elect a leader first; or, to accept that the others may run the command too, start all nodes with empty directories and --first-term {}",
         dir.display(),
         stored.join(", "),
         origin::name("--peer", "PEER_IDS"),

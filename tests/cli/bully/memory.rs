@@ -141,6 +141,20 @@ fn tokens_rise_while_list_grows_changes_and_shrinks() {
 }
 
 #[test]
+fn second_change_needs_an_election_after_the_first() {
+    let mut electors = Electors::of(3, &TIMES).started();
+    let term = wait_for_votes(&electors, 3);
+    stop_all(&mut electors);
+    // The mark that a change leaves until the next election.
+    let file = electors.dir().join("3.bully/peers.json");
+    let mut peers: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    peers["doubted_term"] = term.into();
+    fs::write(file, peers.to_string()).unwrap();
+    electors.set_ids(&[2, 3, 4]);
+    run(electors.invocation(3)).expect(6).expect_stderr(&["elect a leader first"]);
+}
+
+#[test]
 fn mistyped_list_waits_and_is_not_stored() {
     let mut electors = Electors::of(3, &TIMES).started();
     let before = wait_for_votes(&electors, 3);

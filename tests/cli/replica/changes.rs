@@ -59,6 +59,28 @@ fn change_without_enough_old_directories_must_be_accepted() {
 }
 
 #[test]
+fn change_needs_all_nodes_of_an_asynchronous_cluster() {
+    let mut replicas = Replicas::of_three(&["--replication", "async"]);
+    (0..3).for_each(|number| replicas.kill(number));
+    replicas.resize(2);
+    replicas.set_flags(&[]);
+    run(replicas.command(0)).expect(6).expect_stderr(&["needs 3 of them"]);
+}
+
+#[test]
+fn new_node_may_be_recreated_while_the_change_waits() {
+    let mut replicas = Replicas::of(1, &[]);
+    replicas.put(0, "a", "1");
+    replicas.kill(0);
+    replicas.resize(3);
+    [1, 0].into_iter().for_each(|number| replicas.start(number));
+    replicas.node(0).process.err.line_with("Start node-3");
+    replicas.wipe(1);
+    (1..3).for_each(|number| replicas.start(number));
+    replicas.wait_for(1, "a", Some("1"));
+}
+
+#[test]
 fn mistyped_list_changes_nothing() {
     let mut replicas = Replicas::of_three(&[]);
     replicas.put(0, "a", "1");

@@ -120,8 +120,18 @@ fn member_may_leave_running_cluster_on_request() {
     for flag in ["--change-settings", "--moved"] {
         let mut replicas = Replicas::of_three(&["--rule", "lowest"]);
         replicas.kill(0);
-        super::wait_leader(&Server::start(first_node_with(&replicas, &[flag])));
+        super::wait_leader(&Server::start(first_node_with(&replicas, &["--rule", "lowest", flag])));
     }
+}
+
+#[test]
+fn member_that_has_left_cannot_return_to_the_founders() {
+    let mut replicas = Replicas::of_three(&[]);
+    replicas.wait_same();
+    replicas.kill(0);
+    super::wait_leader(&Server::start(first_node_with(&replicas, &["--change-settings", "--accept-loss"])));
+    replicas.put_at_leader("a", "1");
+    run(replicas.command(0)).expect(6).expect_stderr(&["One log could overwrite"]);
 }
 
 #[test]

@@ -104,7 +104,8 @@ fn metrics_count_reads_and_writes() {
 #[test]
 fn stdout_has_one_json_event_per_line() {
     let (mut node, _dir) = single_node();
-    let role = node.process.out.event("role");
+    let leads = |event: &Value| event["role"] == "leader";
+    let role = eventually("the event", || node.process.out.events().into_iter().find(leads).ok_or("none"));
     let fields: Vec<_> = role.as_object().unwrap().keys().collect();
     assert_eq!(fields, ["event", "role", "term", "leader", "reason", "leaderId", "nodeId", "ts"]);
     assert_eq!(

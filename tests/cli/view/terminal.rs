@@ -21,7 +21,7 @@ fn shows(addr: SocketAddr, text: &str) {
 #[test]
 fn view_finds_all_nodes_of_each_tool() {
     shows(Cluster::of_three().addr(0), "; 3 of 3 nodes answer, 1 more may fail\n");
-    shows(Replicas::of_three(&[]).addr(1), "; 3 of 3 nodes answer, 2 more may fail\n");
+    shows(Replicas::of_three(&[]).addr(1), "; 3 of 3 nodes answer, 1 more may fail\n");
     shows(Electors::of(3, &[]).started().addr(1), "; 3 of 3 nodes answer, 1 more may fail\n");
 }
 

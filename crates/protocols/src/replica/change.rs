@@ -21,6 +21,8 @@ use crate::quorum::majority;
 pub struct Past {
     pub nodes: BTreeSet<String>,
     pub has_voted: bool,
+    /// True if each write is known to have needed a majority.
+    pub was_lossless: bool,
     /// False if the node was still rejoining.
     pub is_complete: bool,
     pub term: u64,
@@ -37,31 +39,23 @@ pub enum Obstacle {
     OtherPast { peer: String, nodes: BTreeSet<String> },
 }
 
-/// What the operator has chosen.
-#[derive(Clone, Copy, Debug)]
-pub struct Terms {
-    /// True if each write is on a majority of the nodes.
-    pub is_lossless: bool,
-    pub accepts_loss: bool,
-}
-
 impl Past {
     /// Fails unless `kept` has enough of the old nodes to include a copy of each acknowledged write.
-    pub fn check_kept<'a>(&self, kept: impl Iterator<Item = &'a String>, terms: Terms) -> Result<(), Obstacle> {
+    pub fn check_kept<'a>(&self, kept: impl Iterator<Item = &'a String>) -> Result<(), Obstacle> {
         let kept: Vec<_> = kept.filter(|name| self.nodes.contains(*name)).cloned().collect();
-        let is_on_majority = self.has_voted && terms.is_lossless || mutant!("replica_change_drops_unvoted_node");
+        let is_on_majority = self.was_lossless || mutant!("replica_change_drops_unvoted_node");
         let needed = if is_on_majority { majority(self.nodes.len()) } else { self.nodes.len() };
-        if kept.len() >= needed || terms.accepts_loss { Ok(()) } else { Err(Obstacle::TooFew { kept, needed }) }
+        if kept.len() >= needed { Ok(()) } else { Err(Obstacle::TooFew { kept, needed }) }
     }
 }
 
 /// Decides whether the node `me` may go on. `pasts` has each listed node that has data, including `me`. Returns the term of the entry that
 /// `me` must append to outrank the other logs, if any.
-pub fn judge(me: &str, pasts: &BTreeMap<String, Past>, terms: Terms) -> Result<Option<Term>, Obstacle> {
+pub fn judge(me: &str, pasts: &BTreeMap<String, Past>, accepts_loss: bool) -> Result<Option<Term>, Obstacle> {
     let own = &pasts[me];
     let is_comparable = |past: &Past| match (own.has_voted, past.has_voted) {
         (true, true) => past.nodes == own.nodes,
-        (false, false) => past.nodes == own.nodes || terms.accepts_loss,
+        (false, false) => past.nodes == own.nodes || accepts_loss,
         (true, false) | (false, true) => false,
     };
     if let Some((peer, past)) = pasts.iter().find(|(_, past)| !is_comparable(past))
@@ -70,7 +64,10 @@ pub fn judge(me: &str, pasts: &BTreeMap<String, Past>, terms: Terms) -> Result<O
         return Err(Obstacle::OtherPast { peer: peer.clone(), nodes: past.nodes.clone() });
     }
     let kept = pasts.iter().filter(|(_, past)| past.is_complete || mutant!("replica_change_counts_rejoiner"));
-    own.check_kept(kept.map(|(name, _)| name), terms)?;
+    if !accepts_loss {
+        let was_lossless = pasts.values().all(|past| past.was_lossless);
+        Past { was_lossless, ..own.clone() }.check_kept(kept.map(|(name, _)| name))?;
+    }
     // Without votes, an idle node can have elected itself, so the last write ranks the logs.
     let newest = pasts.iter().max_by_key(|(name, past)| (past.last_write, Reverse(*name)));
     let is_newest = newest.is_some_and(|(name, _)| name == me) && !mutant!("replica_change_ranks_by_last_entry");
@@ -80,12 +77,13 @@ pub fn judge(me: &str, pasts: &BTreeMap<String, Past>, terms: Terms) -> Result<O
 
 impl Replica {
     /// Returns the past of a node that has just been recovered from a directory of the cluster `nodes`.
-    pub fn past(&self, nodes: BTreeSet<String>, has_voted: bool) -> Past {
+    pub fn past(&self, nodes: BTreeSet<String>, has_voted: bool, was_lossless: bool) -> Past {
         let (term, offset) = self.log.last_write().reach();
         let is_alone = nodes.len() == 1;
         Past {
             nodes,
             has_voted: has_voted || is_alone,
+            was_lossless,
             is_complete: self.vote.to.is_some(),
             term: self.vote.term.max(self.log.last().epoch.term).0,
             last_write: (term.0, offset.0),

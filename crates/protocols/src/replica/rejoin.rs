@@ -30,6 +30,11 @@ impl Replica {
         self.lacks_data |= self.is_rejoining;
     }
 
+    /// Lets a node serve reads while it rejoins, because its log was complete before a change.
+    pub const fn trust_data(&mut self) {
+        self.lacks_data = false;
+    }
+
     pub const fn is_rejoining(&self) -> bool {
         self.is_rejoining
     }

@@ -29,7 +29,7 @@ pub(super) async fn start(node: &ReplicaApi, request: &Request<Incoming>) -> Res
         return Ok(rest);
     }
     let prefix = parameters.get("prefix").unwrap_or_default().to_owned();
-    let is_current = node.confirm(REQUEST_TIMEOUT).await?;
+    let is_current = node.machine.halted.get().is_none() && node.confirm(REQUEST_TIMEOUT).await?;
     let slot = node.dumps.slot().await.ok_or_else(|| Refusal::unavailable("too many dumps").retry_after(5))?;
     // Collect all items in one step. This is cheap, because the values are reference-counted and not copied.
     let items = node.machine.inspect(move |machine: &Replica| {

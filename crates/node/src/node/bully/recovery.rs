@@ -67,7 +67,8 @@ pub(super) fn recover(site: &Site, config: &Config) -> Result<Recovered, Error> 
     let names = config.peers.keys().map(Id::to_string).collect();
     if changed_list.is_some() {
         dir.first_members().keys().try_for_each(|name| known.assume_voter(name))?;
-        check_change(&dir, &members, newest, |_| true)?;
+        // Without an election since the last change, the nodes that it has added may not know the term.
+        check_change(&dir, &members, newest, |_| newest.0 > known.doubted_term())?;
         known = known.waiting_for_changed_list(names);
     } else {
         if is_changed {

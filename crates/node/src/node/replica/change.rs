@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use futures_util::future::join_all;
-use netbelt_protocols::replica::change::{self, Obstacle, Past, Terms};
+use netbelt_protocols::replica::change::{self, Obstacle, Past};
 use netbelt_protocols::replica::{Replica, Term};
 use serde::{Deserialize, Serialize};
 
@@ -96,13 +96,14 @@ pub(super) struct Agreement {
     pub(super) outranking: Option<Term>,
 }
 
-/// Waits for the statements of all peers, and judges them beside the `past` of the node `me` in `dir`.
+/// Waits until all peers state their pasts in one round, because a peer can lose its directory meanwhile,
+/// and judges them beside the `past` of the node `me` in `dir`.
 pub(super) async fn agree(
     roster: &Roster<ReplicaProtocol>,
     place: &ServerAddress,
     (me, dir): (&str, &Path),
     past: &Past,
-    terms: Terms,
+    accepts_loss: bool,
 ) -> Result<Agreement, Error> {
     let (dir, nodes) = (dir.to_owned(), past.nodes.clone());
     let other_past = |peer, theirs| ChangeError::OtherPast { dir: dir.clone(), nodes: nodes.clone(), peer, theirs };
@@ -114,16 +115,16 @@ pub(super) async fn agree(
             Obstacle::OtherPast { peer, nodes } => other_past(peer, Some(nodes)),
         })
     };
-    let mut silent = roster.peers();
-    let names = BTreeSet::from_iter(silent.keys().map(ToString::to_string).chain([me.to_owned()]));
-    let mut pasts = BTreeMap::from([(me.to_owned(), past.clone())]);
-    let (mut directories, mut progress) = (BTreeMap::new(), ProgressLog::default());
+    let (peers, mut progress) = (roster.peers(), ProgressLog::default());
+    let names = BTreeSet::from_iter(peers.keys().map(ToString::to_string).chain([me.to_owned()]));
     loop {
-        let questions = silent.iter().map(async |(peer, addr)| (*peer, roster.ask_past(*peer, addr, place).await));
+        let mut pasts = BTreeMap::from([(me.to_owned(), past.clone())]);
+        let (mut directories, mut silent) = (BTreeMap::new(), Vec::new());
+        let questions = peers.iter().map(async |(peer, addr)| (*peer, roster.ask_past(*peer, addr, place).await));
         for (peer, heard) in join_all(questions).await {
             let name = peer.to_string();
             match heard {
-                Heard::Nothing => continue,
+                Heard::Nothing => silent.push(name),
                 Heard::Conflict(reason) => return Err(Error::Refused { reason }),
                 Heard::Unstated => return Err(Error::config(other_past(name, None))),
                 Heard::Past(Statement { past: None, assumes_no_data: true, .. }) => {
@@ -134,13 +135,13 @@ pub(super) async fn agree(
                     pasts.extend(past.map(|past| (name, past)));
                 }
             }
-            silent.remove(&peer);
         }
         if silent.is_empty() {
-            return Ok(Agreement { directories, outranking: change::judge(me, &pasts, terms).map_err(refuse)? });
+            return Ok(Agreement { directories, outranking: change::judge(me, &pasts, accepts_loss).map_err(refuse)? });
         }
-        past.check_kept(names.iter(), terms).map_err(refuse)?;
-        let silent = Vec::from_iter(silent.keys().map(ToString::to_string));
+        if !accepts_loss {
+            past.check_kept(names.iter()).map_err(refuse)?;
+        }
         let why = format!("the nodes or the rule have changed, so {me} waits for all nodes. Start {}", listed(&silent));
         progress.report(&why, true);
         roster.set_wait(Some(why));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replica;
 
-use crate::http::roster::{CHANGES, Settings};
+use crate::http::roster::{CHANGES, MAJORITY, Settings};
 use crate::net::budget::Budget;
 
 #[derive(Clone, Debug)]
@@ -58,6 +58,8 @@ impl Config {
             ("election-timeout", format!("{}..{}", time(start), time(end))),
             ("hash-every", machine.hash_every.to_string()),
         ];
-        Settings(settings.into_iter().chain(changes).collect())
+        let matters = (machine.rule, machine.replication) == (replica::Rule::Vote, replica::Replication::SemiSync);
+        let majority = matters.then(|| (MAJORITY, Settings::switch(machine.computes_majority)));
+        Settings(settings.into_iter().chain(majority).chain(changes).collect())
     }
 }

@@ -3,12 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::super::change::{Obstacle, Past, Terms, judge};
+use super::super::change::{Obstacle, Past, judge};
 use super::super::{Answer, Ask, Body, Config, Position, Replica, Replication, RequestError, Rule, Term, Timer};
 use super::node::{TestNode, answers, at, config, entries, leader, n, sent_to};
 use crate::protocol::Observation;
-
-const TERMS: Terms = Terms { is_lossless: true, accepts_loss: false };
 
 fn safe(id: usize) -> Config {
     Config { rule: Rule::Vote, replication: Replication::SemiSync, computes_majority: true, ..config(id) }
@@ -114,7 +112,7 @@ fn wiped_peer_is_readmitted_only_under_another_leader() {
 /// Returns the pasts of `names` in the cluster of a, b and c.
 fn pasts(names: &str, has_voted: bool) -> BTreeMap<String, Past> {
     let nodes = ["a", "b", "c"].map(String::from).into();
-    let past = Past { nodes, has_voted, is_complete: true, term: 1, last_write: (1, 5) };
+    let past = Past { nodes, has_voted, was_lossless: has_voted, is_complete: true, term: 1, last_write: (1, 5) };
     names.chars().map(|name| (name.into(), past.clone())).collect()
 }
 
@@ -122,19 +120,22 @@ fn pasts(names: &str, has_voted: bool) -> BTreeMap<String, Past> {
 fn change_needs_a_complete_majority_or_without_votes_all_nodes() {
     let too_few =
         |kept: &[&str], needed| Err(Obstacle::TooFew { kept: kept.iter().map(|&it| it.into()).collect(), needed });
-    assert_eq!(judge("a", &pasts("ab", true), TERMS), Ok(None));
-    assert_eq!(judge("a", &pasts("ab", false), TERMS), too_few(&["a", "b"], 3));
+    assert_eq!(judge("a", &pasts("ab", true), false), Ok(None));
+    assert_eq!(judge("a", &pasts("ab", false), false), too_few(&["a", "b"], 3));
+    let mut asynchronous = pasts("ab", true);
+    asynchronous.get_mut("b").unwrap().was_lossless = false;
+    assert_eq!(judge("a", &asynchronous, false), too_few(&["a", "b"], 3));
     let mut rejoining = pasts("ab", true);
     rejoining.get_mut("b").unwrap().is_complete = false;
-    assert_eq!(judge("a", &rejoining, TERMS), too_few(&["a"], 2));
-    assert_eq!(judge("a", &rejoining, Terms { accepts_loss: true, ..TERMS }), Ok(None));
+    assert_eq!(judge("a", &rejoining, false), too_few(&["a"], 2));
+    assert_eq!(judge("a", &rejoining, true), Ok(None));
 }
 
 #[test]
 fn change_rejects_a_node_that_has_run_alone() {
     let mut pasts = pasts("abc", true);
     pasts.get_mut("c").unwrap().nodes = ["c".to_owned()].into();
-    assert!(matches!(judge("a", &pasts, TERMS), Err(Obstacle::OtherPast { .. })));
+    assert!(matches!(judge("a", &pasts, false), Err(Obstacle::OtherPast { .. })));
 }
 
 #[test]
@@ -142,5 +143,5 @@ fn last_write_outranks_an_idle_leader_without_votes() {
     let mut pasts = pasts("abc", false);
     pasts.get_mut("b").unwrap().last_write = (1, 6);
     pasts.get_mut("c").unwrap().term = 7;
-    assert_eq!(["a", "b", "c"].map(|me| judge(me, &pasts, TERMS)), [Ok(None), Ok(Some(Term(8))), Ok(None)]);
+    assert_eq!(["a", "b", "c"].map(|me| judge(me, &pasts, false)), [Ok(None), Ok(Some(Term(8))), Ok(None)]);
 }

@@ -7,7 +7,7 @@ use netbelt_protocols::kv::command::{Operation, SessionRequest};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::{Effects, Input, Observation, Protocol, Time};
 use netbelt_protocols::quorum::majority;
-use netbelt_protocols::replica::change::{Terms, judge};
+use netbelt_protocols::replica::change::judge;
 use netbelt_protocols::replica::{
     Answer, Ask, Command, Event, Position, Replica, RequestId, RoleName, Rule, Term, Timer,
 };
@@ -152,7 +152,7 @@ impl Cluster {
     fn change(&mut self, listed: &Nodes) -> bool {
         let mut next = self.clone();
         next.tick();
-        let (now, terms) = (next.now, Terms { is_lossless: true, accepts_loss: false });
+        let now = next.now;
         let pasts = listed.iter().filter_map(|id| Some((id.to_string(), self.nodes.get(id)?.past()?)));
         let pasts: BTreeMap<_, _> = pasts.collect();
         // Without any data, the nodes found a new cluster. A node whose list is unchanged does not ask its peers.
@@ -169,7 +169,7 @@ impl Cluster {
             node.reload(config, now);
             node.accepted.clear();
             if pasts.contains_key(id.as_str()) && !is_unchanged(id) {
-                let Ok(outranking) = judge(id.as_str(), &pasts, terms) else { return false };
+                let Ok(outranking) = judge(id.as_str(), &pasts, false) else { return false };
                 node.step(now, ask(0, Ask::Rejoin { outranking }), &mut Outputs::default());
             }
         }

@@ -44,7 +44,7 @@ impl Node {
     pub(super) fn past(&self) -> Option<Past> {
         let config = self.machine.config();
         let nodes = config.peers.iter().chain([&config.id]).map(ToString::to_string).collect();
-        (!self.disk.is_empty()).then(|| self.machine.past(nodes, config.rule == Rule::Vote))
+        (!self.disk.is_empty()).then(|| self.machine.past(nodes, config.rule == Rule::Vote, config.is_lossless()))
     }
 
     pub(super) fn step(&mut self, now: Time, input: Input<Replica>, outputs: &mut Outputs) {

@@ -6,6 +6,9 @@ use std::fmt;
 /// Key of the setting that lists the names of all nodes. A node omits this setting until it knows every name.
 pub(super) const NAMES: &str = "names";
 
+/// Key of the setting that tells whether `replica-node` computes the number of copies. 0.7.0 omits it.
+pub const MAJORITY: &str = "default-min-replicas";
+
 /// Two nodes normally reject each other if their settings differ. If either node has a setting with this key, they tolerate differences.
 /// The operator can then change a setting on one node at a time.
 pub const CHANGES: &str = "changes";
@@ -41,7 +44,7 @@ impl Settings {
             _ if changes && !NEVER_CHANGES.contains(name) => None,
             Some(same) if same == ours => None,
             Some(other) => Some(format!("{name} is {} there and {ours} here", other.escape_debug())),
-            None if *name == NAMES => None,
+            None if [NAMES, MAJORITY].contains(name) => None,
             None => Some(format!("{name} is {ours} here and unknown there")),
         };
         self.0.iter().filter_map(differs).collect()

@@ -46,6 +46,18 @@ impl KnownPeers {
         })
     }
 
+    pub(crate) fn was_lossless(&self) -> bool {
+        self.file().lossless
+    }
+
+    pub(crate) fn set_lossless(&self, is_lossless: bool) -> Result<(), PeerRejected> {
+        let mut file = self.file();
+        if file.lossless == is_lossless {
+            return Ok(());
+        }
+        self.persist(&mut file, "its mode", |file| file.lossless = is_lossless)
+    }
+
     /// Returns true if the node has last run with votes and with peers. Without votes, it [forgets](Self::forget) them.
     pub(crate) fn has_voted(&self) -> bool {
         let file = self.file();
