@@ -21,6 +21,9 @@ fn wait_for_votes(electors: &Electors, leader: u64) -> u64 {
             let status = electors.status(id).unwrap();
             if status["warnings"].to_string().contains("votes only after") { Err(status) } else { Ok(()) }
         });
+        // The status can be ahead of the disk, but an event cannot.
+        let has_term = |event: &serde_json::Value| event["leaderId"] == leader && event["term"] == term;
+        eventually("its event", || electors.node(id).process.out.events().into_iter().find(has_term).ok_or("none"));
     }
     term
 }
@@ -129,7 +132,7 @@ fn node_rejects_directory_without_its_log() {
 fn tokens_rise_while_list_grows_changes_and_shrinks() {
     // The clock is far behind these terms.
     let mut electors = Electors::of(1, &[&TIMES[..], &["--first-term", "3000000000"]].concat()).started();
-    let mut term = electors.wait_for(1);
+    let mut term = wait_for_votes(&electors, 1);
     electors.set_flags(&[&TIMES[..], &["--quorum"]].concat());
     for ids in [&[1, 2, 3][..], &[2, 3, 4], &[2, 4]] {
         stop_all(&mut electors);
