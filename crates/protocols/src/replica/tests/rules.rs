@@ -258,6 +258,7 @@ fn promoted_node_asks_no_leader_until_it_may_lead() {
     assert_eq!(sent_to(&node.ask(1, Ask::Promote { force: false }), 1), []);
     assert!(!sent_to(&node.fire(Timer::Heartbeat), 1).contains(&Body::HandOver));
     node.receive(2, 1, Body::Alive { last: at(1, 2), leader: Some(n(1)) });
+    node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     assert!(sent_to(&node.fire(Timer::Heartbeat), 1).contains(&Body::HandOver));
 }
 
