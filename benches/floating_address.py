@@ -18,8 +18,10 @@ import sys
 import tempfile
 import threading
 import time
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
+Process = subprocess.Popen[bytes]
 BIN = os.path.abspath(os.environ.get("BIN", "target/release"))
 SCRIPT = Path(__file__).resolve().parent.parent / "scripts/floating-address.sh"
 ADDRESS = "192.0.2.100"
@@ -64,27 +66,27 @@ vrrp_instance address {{
 """
 
 
-def ip(arguments):
+def ip(arguments: str) -> str:
     return subprocess.run(["ip", *arguments.split()], check=True, capture_output=True, text=True).stdout
 
 
-def spawn(node, *command):
+def spawn(node: int, *command: object) -> Process:
     with open("log", "a") as log:
         return subprocess.Popen(["ip", "netns", "exec", f"hb{node}", *map(str, command)], stdout=log, stderr=log)
 
 
-def service(node):
+def service(node: int) -> list[object]:
     return [sys.executable, "-S", "-c", SERVICE, node]
 
 
-def start_bully_elect(node):
+def start_bully_elect(node: int) -> Process:
     peers = ",".join(f"{peer}=192.0.2.{peer}:7101" for peer in NODES)
     options = ["--id", node, "--listen", f"192.0.2.{node}:7101", "--peer", peers, "--insecure", "--restart"]
     check = f"curl -fs --noproxy '*' {ADDRESS}"
     return spawn(node, f"{BIN}/bully-elect", *options, "--check", check, "--", SCRIPT, "eth0", ADDRESS, *service(node))
 
 
-def start_keepalived(node):
+def start_keepalived(node: int) -> Process:
     spawn(node, *service(node))
     settings = Path(f"keepalived{node}.conf").resolve()
     settings.write_text(KEEPALIVED.format(curl=shutil.which("curl"), priority=100 + node, address=ADDRESS))
@@ -92,7 +94,7 @@ def start_keepalived(node):
     return spawn(node, "keepalived", "--dont-fork", "--log-console", "--vrrp", f"--use-file={settings}", *pid_files)
 
 
-def kill_all(node, spared=None):
+def kill_all(node: int, spared: int | None = None) -> None:
     for pid in map(int, ip(f"netns pids hb{node}").split()):
         if pid != spared:
             with contextlib.suppress(ProcessLookupError):
@@ -100,7 +102,7 @@ def kill_all(node, spared=None):
 
 
 @contextlib.contextmanager
-def network():
+def network() -> Iterator[dict[int, int]]:
     """Yields a process in each namespace, through which /proc shows the addresses."""
     ip("link add bridge0 up type bridge")
     ip("address add 192.0.2.200/24 dev bridge0")
@@ -120,7 +122,7 @@ def network():
         ip("link del bridge0")
 
 
-def request():
+def request() -> int | None:
     """Returns the node that replies at the address, or None."""
     try:
         with socket.create_connection((ADDRESS, 80), timeout=0.1) as server:
@@ -130,11 +132,11 @@ def request():
         return None
 
 
-def holders(witnesses):
+def holders(witnesses: dict[int, int]) -> list[int]:
     return [node for node, pid in witnesses.items() if ADDRESS in Path(f"/proc/{pid}/net/fib_trie").read_text()]
 
 
-def wait_for_leader(witnesses):
+def wait_for_leader(witnesses: dict[int, int]) -> None:
     """Waits until the leader alone has served for 3 s, which includes a successful check."""
     deadline, since = time.monotonic() + 60, time.monotonic()
     while time.monotonic() - since < 3:
@@ -145,7 +147,7 @@ def wait_for_leader(witnesses):
         time.sleep(0.05)
 
 
-def inject(fault, main_process, witness):
+def inject(fault: str, main_process: Process, witness: int) -> None:
     if fault == "kill of the main process":
         main_process.kill()
     elif fault == "kill of all processes":
@@ -156,7 +158,7 @@ def inject(fault, main_process, witness):
         ip(f"link set port{LEADER} nomaster")
 
 
-def measure(start, fault):
+def measure(start: Callable[[int], Process], fault: str) -> tuple[float, float]:
     """Returns the outage and the time with two holders, in seconds."""
     with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory), network() as witnesses:
         main_processes = {node: start(node) for node in NODES}
@@ -164,7 +166,7 @@ def measure(start, fault):
         replies = [time.monotonic()]
         end = replies[0] + FAULTS[fault]
 
-        def run_client():
+        def run_client() -> None:
             while time.monotonic() < end:
                 if request():
                     replies.append(time.monotonic())
@@ -173,7 +175,7 @@ def measure(start, fault):
         client = threading.Thread(target=run_client)
         client.start()
         inject(fault, main_processes[LEADER], witnesses[LEADER])
-        doubled, sampled = 0, time.monotonic()
+        doubled, sampled = 0.0, time.monotonic()
         while sampled < end:
             time.sleep(0.01)
             previous, sampled = sampled, time.monotonic()
@@ -182,7 +184,7 @@ def measure(start, fault):
         return max(later - earlier for earlier, later in zip(replies, replies[1:] + [end])), doubled
 
 
-def main():
+def main() -> None:
     rounds = int(sys.argv[1]) if len(sys.argv) > 1 else 3
     programs = {"bully-elect": start_bully_elect}
     if shutil.which("keepalived"):
