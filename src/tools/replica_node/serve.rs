@@ -105,9 +105,10 @@ fn failure(error: Error) -> Failure {
 
 fn change_failure(error: ChangeError) -> Failure {
     let remedy = match error {
-        ChangeError::TooFew { .. } => ". List more of them, or pass --accept-loss",
+        ChangeError::TooFew { .. } => ". Start more of them with their directories, or pass --accept-loss",
         ChangeError::OtherPast { .. } => {
-            ". Save a dump of one side, and start its nodes with empty directories; see docs/replica-node.md, 'Change the nodes'"
+            ". Keep the directories of the nodes that have served your clients last, and start the others empty; see \
+             docs/replica-node.md, 'Change the nodes'"
         }
         ChangeError::AssumesNoData { .. } => ". Start that node without --peers-have-no-data",
     };

@@ -36,7 +36,7 @@ fn votes_begin_only_with_the_node_that_has_the_last_write() {
     (1..3).for_each(|number| replicas.start(number));
     eventually("that it waits", || {
         let health = status(replicas.addr(1)).map_err(|error| error.to_string())?["health"].to_string();
-        if health.ends_with("Start node-1\"") { Ok(()) } else { Err(health) }
+        if health.ends_with("no answer from node-1\"") { Ok(()) } else { Err(health) }
     });
     replicas.start(0);
     replicas.put_at_leader("b", "2");
@@ -74,7 +74,7 @@ fn new_node_may_be_recreated_while_the_change_waits() {
     replicas.kill(0);
     replicas.resize(3);
     [1, 0].into_iter().for_each(|number| replicas.start(number));
-    replicas.node(0).process.err.line_with("Start node-3");
+    replicas.node(0).process.err.line_with("no answer from node-3");
     replicas.wipe(1);
     (1..3).for_each(|number| replicas.start(number));
     replicas.wait_for(1, "a", Some("1"));

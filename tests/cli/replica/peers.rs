@@ -148,7 +148,7 @@ fn last_member_runs_alone_only_on_request_and_cannot_return_with_that_log() {
     run_and_expect_peer_rejection(replicas.command(1)).expect_stderr(&["peers of node-1, which runs alone"]);
     alone.stop();
     (1..3).for_each(|number| replicas.start(number));
-    run(replicas.command(0)).expect(6).expect_stderr(&["One log could overwrite", "Save a dump"]);
+    run(replicas.command(0)).expect(6).expect_stderr(&["One log could overwrite", "start the others empty"]);
 }
 
 fn run_and_expect_peer_rejection(command: Command) -> ProcessResult {

@@ -32,7 +32,7 @@ pub enum ChangeError {
     TooFew { dir: PathBuf, nodes: BTreeSet<String>, kept: Vec<String>, needed: usize },
     /// `theirs` is `None` if the peer does not state its nodes.
     #[error(
-        "{} belongs to the nodes {}, and {peer} has gone on {}. One log could overwrite the acknowledged writes of the other",
+        "{} last ran with the nodes {}, and {peer} {}. One log could overwrite the acknowledged writes of the other",
         dir.display(), listed(nodes), other_text(nodes, theirs.as_ref())
     )]
     OtherPast { dir: PathBuf, nodes: BTreeSet<String>, peer: String, theirs: Option<BTreeSet<String>> },
@@ -142,7 +142,10 @@ pub(super) async fn agree(
         if !accepts_loss {
             past.check_kept(names.iter()).map_err(refuse)?;
         }
-        let why = format!("the nodes or the rule have changed, so {me} waits for all nodes. Start {}", listed(&silent));
+        let why = format!(
+            "the nodes or the rule have changed, so {me} waits for all nodes, and has no answer from {}",
+            listed(&silent)
+        );
         progress.report(&why, true);
         roster.set_wait(Some(why));
         tokio::time::sleep(NAME_RETRY_INTERVAL).await;
