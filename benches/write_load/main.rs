@@ -39,7 +39,7 @@ use crate::text::Text;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-const USAGE: &str = "usage: write_load replica|raft|raft-read|etcd|etcd-shared|etcd-read|etcd-read-each|redis|redis-wait \
+const USAGE: &str = "usage: write_load replica[-read]|raft[-read]|etcd|etcd-shared|etcd-read|etcd-read-each|redis|redis-wait \
     ADDR CLIENTS SECONDS VALUE_BYTES, or watch ADDR CONNECTIONS WATCHERS_EACH VALUE_BYTES, or fill|list ADDR KEYS VALUE_BYTES, \
     or floor ADDR VALUE_BYTES";
 const KEYS: u64 = 10_000;
@@ -77,7 +77,8 @@ fn protocol(server: &str, scheme: &'static str, addr: &str) -> Result<Box<dyn Pr
     Ok(match server {
         "replica" => Box::new(Text::Replica(addr.to_owned())),
         "raft" => Box::new(Text::Raft(addr.to_owned())),
-        "raft-read" => Box::new(Text::RaftRead(addr.to_owned())),
+        "raft-read" => Box::new(Text::Read("/kv/", addr.to_owned())),
+        "replica-read" => Box::new(Text::Read("/key/", addr.to_owned())),
         "redis" => Box::new(Text::Redis),
         "redis-wait" => Box::new(Text::RedisWait),
         "etcd" | "etcd-shared" => Box::new(Etcd::new(scheme, addr, PUT)),

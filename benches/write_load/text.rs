@@ -10,8 +10,8 @@ pub(crate) enum Text {
     Replica(String),
     /// `POST /kv` of raft-node.
     Raft(String),
-    /// `GET /kv/KEY` of raft-node.
-    RaftRead(String),
+    /// `GET` of a key below this path.
+    Read(&'static str, String),
     /// `SET`.
     Redis,
     /// `SET` and `WAIT 1`, in one round trip.
@@ -25,7 +25,7 @@ impl Protocol for Text {
             Self::Raft(host) => {
                 http_request(["POST /kv", ""], host, &[r#"{"key":""#, key, r#"","value":""#, value, r#""}"#], out)?;
             }
-            Self::RaftRead(host) => write!(out, "GET /kv/{key} HTTP/1.1\r\nhost: {host}\r\n\r\n")?,
+            Self::Read(path, host) => write!(out, "GET {path}{key} HTTP/1.1\r\nhost: {host}\r\n\r\n")?,
             Self::Redis => redis_command(&["SET", key, value], out)?,
             Self::RedisWait => {
                 redis_command(&["SET", key, value], out)?;
@@ -37,7 +37,7 @@ impl Protocol for Text {
 
     fn parse(&mut self, input: &[u8], _: &mut Vec<u8>) -> Result<Option<Message>> {
         let len = match self {
-            Self::Replica(_) | Self::Raft(_) | Self::RaftRead(_) => http_response(input)?,
+            Self::Replica(_) | Self::Raft(_) | Self::Read(..) => http_response(input)?,
             Self::Redis => redis_response(input, b"+OK\r\n")?,
             Self::RedisWait => redis_response(input, b"+OK\r\n:1\r\n")?,
         };
