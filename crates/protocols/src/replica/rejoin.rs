@@ -46,6 +46,11 @@ impl Replica {
         }
         match self.role {
             Role::Leader(_) => self.is_confirmed_since(since),
+            // This node follows no leader before it has a report from `peer`.
+            Role::Follower(_) if self.lacks_term() => self
+                .peers
+                .iter()
+                .any(|(id, it)| *id != peer && it.leader == Some(*id) && it.last_contact >= Some(since)),
             // The leader may lose its directory next, before `peer` has heard of its log.
             Role::Follower(_) | Role::Candidate(_) => {
                 self.leader().is_some_and(|leader| leader != peer) && self.lag.caught_up_at >= Some(since)

@@ -109,6 +109,14 @@ fn wiped_peer_is_readmitted_only_under_another_leader() {
     assert_eq!([1, 2].map(|peer| node.machine.can_do_without(n(peer), since)), [false, true]);
 }
 
+#[test]
+fn wiped_node_readmits_another_before_it_can_follow() {
+    let mut node = wiped(3);
+    assert!(!node.machine.can_do_without(n(2), node.now));
+    node.append(1, Position::ORIGIN, entries(1, 1..=1, "a"), 1);
+    assert_eq!((node.machine.leader(), node.machine.can_do_without(n(2), node.now)), (None, true));
+}
+
 /// Returns the pasts of `names` in the cluster of a, b and c.
 fn pasts(names: &str, has_voted: bool) -> BTreeMap<String, Past> {
     let nodes = ["a", "b", "c"].map(String::from).into();

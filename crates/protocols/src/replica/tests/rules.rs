@@ -254,11 +254,11 @@ fn pending_promotion_asks_the_next_leader_at_each_heartbeat() {
 fn promoted_node_asks_no_leader_until_it_may_lead() {
     let machine = Replica::recover(votes(3), []).unwrap().without_memory();
     let mut node = TestNode::start(machine);
+    node.receive(2, 1, Body::Alive { last: at(1, 3), leader: Some(n(1)) });
     node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     assert_eq!(sent_to(&node.ask(1, Ask::Promote { force: false }), 1), []);
     assert!(!sent_to(&node.fire(Timer::Heartbeat), 1).contains(&Body::HandOver));
-    node.receive(2, 1, Body::Alive { last: at(1, 2), leader: Some(n(1)) });
-    node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
+    node.append(1, at(1, 2), entries(1, 3..=3, "a"), 2);
     assert!(sent_to(&node.fire(Timer::Heartbeat), 1).contains(&Body::HandOver));
 }
 

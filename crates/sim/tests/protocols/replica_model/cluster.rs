@@ -123,7 +123,7 @@ impl Cluster {
     pub(super) fn recovers(&mut self) -> bool {
         let all = self.listed.clone();
         for candidate in all.iter().cycle().take(3 * all.len()) {
-            self.tick();
+            self.now = self.now + Duration::from_secs(1); // lost entries are sent again only after a while
             self.round(Cause::Heartbeats, &all, ALL_HOPS);
             let (leader, before) = (self.leaders().next(), self.acknowledged.len());
             self.round(leader.map_or(Cause::Election(*candidate), Cause::Write), &all, ALL_HOPS);
@@ -205,7 +205,10 @@ impl Cluster {
 
     fn inputs_of(&mut self, cause: Cause, reach: &Nodes) -> Vec<(NodeId, Input<Replica>)> {
         match cause {
-            Cause::Heartbeats => reach.iter().map(|id| (*id, Input::Elapsed(Timer::Heartbeat))).collect(),
+            Cause::Heartbeats => reach
+                .iter()
+                .flat_map(|id| [Timer::Heartbeat, Timer::Resend].map(|timer| (*id, Input::Elapsed(timer))))
+                .collect(),
             Cause::Election(candidate) => {
                 // A refused connection ends the loyalty of a follower, although its leader may live.
                 for id in reach {

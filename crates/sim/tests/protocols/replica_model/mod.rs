@@ -4,7 +4,7 @@
 //! `stateright` tries every sequence of a few [`Step`]s, and seeded walks try long ones on up to seven nodes. A term must have one leader,
 //! and each leader and its reads must have every acknowledged write.
 //!
-//! Timers fire in any order, but no lease ends. A write to a disk takes no time, and no message outlives its round: netsim covers both.
+//! Timers fire in any order, but time passes only in the final recovery. A write to a disk takes no time, and no message outlives its round: netsim covers both.
 //! `cargo test -p netbelt-sim --test protocols replica_model:: -- --include-ignored --nocapture` prints the numbers of states.
 
 #![expect(clippy::print_stdout, reason = "counts for whoever runs it with --nocapture")]
@@ -155,7 +155,10 @@ fn walk(seed: u64) -> [usize; 3] {
     }
     let is_due = cluster.has_complete_majority() || !has_wiped;
     if cluster.rule == Rule::Vote && !cluster.recovers() && is_due {
-        cluster.violation.get_or_insert("the cluster does not recover".to_owned());
+        let states = cluster.listed.iter().map(|id| cluster.machine(*id));
+        let states = states.map(|it| (it.role(), it.term(), it.leader(), it.log().last().reach(), it.is_rejoining()));
+        let why = format!("the cluster does not recover: {:?}", Vec::from_iter(states));
+        cluster.violation.get_or_insert(why);
     }
     if let Some(violation) = cluster.violation {
         let steps: String = taken.iter().map(|step| format!("\n  {step:?}")).collect();
