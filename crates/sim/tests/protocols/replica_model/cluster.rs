@@ -258,8 +258,9 @@ impl Cluster {
                     self.violation = Some(format!("{node} answers as the leader without an acknowledged write"));
                 }
                 Event::RoleChanged { role: RoleName::Leader, term, .. } if self.rule == Rule::Vote => {
-                    if self.leaders.insert(term, node).is_some() {
-                        self.violation = Some(format!("{node} is the second leader of {term:?}"));
+                    let earlier = self.leaders.insert(term, node);
+                    if let Some(first) = earlier {
+                        self.violation = Some(format!("{first} and {node} both lead {term:?}"));
                     }
                 }
                 _ => {}
