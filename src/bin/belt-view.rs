@@ -1,4 +1,4 @@
-//! `belt-view`: see [`netbelt::tools::belt_view`].
+//! `belt-view`: see `src/tools/belt_view`.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! `bully-elect`: see [`netbelt::tools::bully_elect`].
+//! `bully-elect`: see `src/tools/bully_elect`.
 
 use std::process::ExitCode;
 

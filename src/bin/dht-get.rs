@@ -1,4 +1,4 @@
-//! `dht-get`: see [`netbelt::tools::dht_get`].
+//! `dht-get`: see `src/tools/dht_get`.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! `dht-node`: see [`netbelt::tools::dht_node`].
+//! `dht-node`: see `src/tools/dht_node`.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! `dht-put`: see [`netbelt::tools::dht_put`].
+//! `dht-put`: see `src/tools/dht_put`.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! `netsim`: see [`netbelt::tools::netsim`].
+//! `netsim`: see `src/tools/netsim`.
 
 use std::process::ExitCode;
 

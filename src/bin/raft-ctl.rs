@@ -1,4 +1,4 @@
-//! `raft-ctl`: see [`netbelt::tools::raft_ctl`].
+//! `raft-ctl`: see `src/tools/raft_ctl`.
 
 use std::process::ExitCode;
 

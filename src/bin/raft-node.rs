@@ -1,4 +1,4 @@
-//! `raft-node`: see [`netbelt::tools::raft_node`].
+//! `raft-node`: see `src/tools/raft_node`.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! `replica-node`: see [`netbelt::tools::replica_node`].
+//! `replica-node`: see `src/tools/replica_node`.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! `sync-peer`: see [`netbelt::tools::sync_peer`].
+//! `sync-peer`: see `src/tools/sync_peer`.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! `tcp-echo`: see [`netbelt::tools::tcp_echo`].
+//! `tcp-echo`: see `crates/echo`.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! `udp-listen`: see [`netbelt::tools::udp_listen`].
+//! `udp-listen`: see `crates/udp-tools`.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! `udp-send`: see [`netbelt::tools::udp_send`].
+//! `udp-send`: see `crates/udp-tools`.
 
 use std::process::ExitCode;
 

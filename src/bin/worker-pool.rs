@@ -1,4 +1,4 @@
-//! `worker-pool`: see [`netbelt::tools::worker_pool`].
+//! `worker-pool`: see `crates/pool-tool`.
 
 use std::process::ExitCode;
 

@@ -81,7 +81,7 @@ impl Link {
         links
     }
 
-    /// Like [`Self::all`], for the source `dir`.
+    /// Like `all`, for the source `dir`.
     pub fn of(dir: &Path) -> Vec<Self> {
         let source = Source::at(dir);
         let links = Self::all().into_iter().filter(|link| link.record.source.is(&source));
