@@ -161,6 +161,14 @@ impl Replicas {
         }
     }
 
+    /// Waits until a node has exited, and returns its stderr.
+    #[track_caller]
+    pub(crate) fn log_at_exit(&mut self, number: usize) -> String {
+        let mut node = self.nodes[number].take().expect("it runs");
+        assert!(node.process.wait_for_exit().success());
+        node.process.err.text()
+    }
+
     /// Stops a node with SIGTERM and returns its exit status.
     #[track_caller]
     pub(crate) fn stop(&mut self, number: usize) -> ExitStatus {

@@ -102,3 +102,15 @@ fn wiped_majority_waits_for_replace() {
     let running = format!(r#"{{"id":"{}"}}"#, Replicas::id(0));
     replicas.request(2, "POST", "/replace", &running).expect(409);
 }
+
+#[test]
+fn stopping_leader_does_not_wait_for_peers_that_have_stopped() {
+    let mut replicas = Replicas::with_default_times(&[]);
+    let leader = replicas.put_at_leader("a", "1");
+    let followers = || (0..3).filter(|number| *number != leader);
+    followers().for_each(|number| replicas.node(number).process.signal("STOP"));
+    replicas.node(leader).process.signal("TERM");
+    followers().for_each(|number| replicas.kill(number));
+    let log = replicas.log_at_exit(leader);
+    assert!(!log.contains("took over"), "{log}");
+}
