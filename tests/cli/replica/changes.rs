@@ -75,6 +75,10 @@ fn new_node_may_be_recreated_while_the_change_waits() {
     replicas.resize(3);
     [1, 0].into_iter().for_each(|number| replicas.start(number));
     replicas.node(0).process.err.line_with("no answer from node-3");
+    eventually("that the new node names the cause", || {
+        let health = status(replicas.addr(1)).map_err(|error| error.to_string())?["health"].to_string();
+        if health.contains("no answer from node-3") && !health.contains("first start") { Ok(()) } else { Err(health) }
+    });
     replicas.wipe(1);
     (1..3).for_each(|number| replicas.start(number));
     replicas.wait_for(1, "a", Some("1"));

@@ -59,7 +59,7 @@ fn election_starts_only_after_all_peer_names_are_known() {
     let third = replicas.addr(2).to_string();
     let health = eventually("a health that says why", || {
         let health = status(replicas.addr(0)).map_err(|error| error.to_string())?["health"].to_string();
-        if health.contains(&third) { Ok(health) } else { Err(health) }
+        if health.contains(&format!("the node at {third} has")) { Ok(health) } else { Err(health) }
     });
     assert!(health.contains("has not reported its name"), "{health}");
     let refused = replicas.request(0, "PUT", "/key/a", "1").expect(503);

@@ -36,6 +36,10 @@ impl<S: RosterProtocol> Roster<S> {
         *self.wait.lock().unwrap_or_else(PoisonError::into_inner) = why;
     }
 
+    pub(super) fn wait(&self) -> Option<String> {
+        self.wait.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     pub(super) fn put_past(&self, headers: &mut HeaderMap) {
         headers.extend(self.past.lock().unwrap_or_else(PoisonError::into_inner).clone().map(|past| (PAST, past)));
     }
