@@ -146,7 +146,7 @@ impl Failures {
                 Some(_) | None => format!("in its last {} runs", self.count),
             };
             format!(
-                "the command has failed {what} here, so this node leads only if no other node runs it. Fix the cause, and restart this running node only if it still warns after the command has worked on the leader for over a minute"
+                "the command has failed {what} here, so this node leads only if no other node runs it. Fix the cause, and restart this node if the warning outlasts a minute in which the command works"
             )
         });
         let warning = warning.inspect(|warning| tracing::warn!("{warning}"));

@@ -11,7 +11,7 @@ use super::report::Reporter;
 use super::standby::Standby;
 use super::supervisor::{Supervisor, SupervisorContext};
 use crate::bully::{Event, Term};
-use crate::command::{Failure, Kind, Output, origin, ready, signals};
+use crate::command::{Failure, Kind, Output, ready, signals};
 use crate::defaults::DRAIN;
 use crate::tools::guard::check_program;
 use crate::tools::node::{Listen, node_failure};
@@ -120,11 +120,10 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
 fn failure(error: Error) -> Failure {
     let Error::OtherMembers { dir, stored, given, term } = error else { return node_failure(error) };
     Failure::local(format!(
-        "{} belongs to the nodes {}, and {} and --id name {}, which is no majority of the old nodes with their directories. Keep more \
+        "{} belongs to the nodes {}, but the nodes are now {}, without a majority of the old ones and their directories. Keep more \
          of them, and let the old list elect a leader first; or, to accept that the others may run the command too, start all nodes with empty directories and --first-term {}",
         dir.display(),
         stored.join(", "),
-        origin::name("--peer", "PEER_IDS"),
         given.join(", "),
         term.saturating_add(UNSEEN_TERMS),
     ))

@@ -54,6 +54,17 @@ impl Standby {
         }
     }
 
+    /// Returns true unless each live peer states that it has no command.
+    pub(super) async fn has_successor(&self, machine: &Handle<Bully>) -> bool {
+        let live = machine.inspect(live_peers).await.unwrap_or_default();
+        for (addr, client) in live.iter().filter_map(|id| self.peers.get(id)) {
+            if !client.status(addr).await.is_ok_and(|status| read::<BullyStatus>(&status.json).failed_runs.is_none()) {
+                return true;
+            }
+        }
+        false
+    }
+
     pub(super) fn on_leader(&mut self, leader: Id) {
         (self.is_leader_idle, self.was_leader_healthy) = (false, false);
         if self.peers.contains_key(&leader) {

@@ -229,7 +229,7 @@ impl Supervisor {
                     }
                     EndReason::FailedCheck => {
                         self.failures.add_failed_check(Instant::now());
-                        if self.node.handle.inspect(has_live_peer).await.ok()? {
+                        if self.standby.has_successor(&self.node.handle).await {
                             self.give_up_leadership().await;
                             continue 'idle;
                         }

@@ -70,6 +70,28 @@ fn lone_node_kills_hanging_check_and_restarts_command() {
 }
 
 #[test]
+fn node_restarts_command_at_once_if_its_only_live_peer_has_none() {
+    let flags = ["--check-start-period", "0s", "--check-timeout", "1m", "--check-failures", "1"];
+    let mut electors = electors(3, "! rm hangs", &flags).started();
+    electors.wait_for(3);
+    assert_eq!(electors.stop(1), Some(0));
+    electors.set_flags(&TIMES);
+    let mut electors = electors.with_command(&[]);
+    electors.start(1);
+    electors.wait_for(3);
+    electors.kill(2);
+    eventually("that node 3 misses node 2", || {
+        let down = events(&electors, 3, "peer_down");
+        if down.iter().any(|event| event["peer"] == 2) { Ok(()) } else { Err(down.len()) }
+    });
+    let starts = || events(&electors, 3, "command_started");
+    let before = eventually("a run", || Some(starts()).filter(|starts| !starts.is_empty()).ok_or("none"));
+    fs::write(electors.dir().join("hangs"), "").unwrap();
+    let next = eventually("a further run", || starts().get(before.len()).cloned().ok_or("none"));
+    assert_eq!(next["term"], before[before.len() - 1]["term"], "the node has kept its leadership");
+}
+
+#[test]
 fn check_ends_if_node_is_killed() {
     if !crate::pool::finds_daemons() {
         return;

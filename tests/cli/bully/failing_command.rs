@@ -165,7 +165,7 @@ fn single_node_warns_and_keeps_restarting() {
     let mut electors = Electors::of(1, &["--restart"]).with_command(&SERVICE);
     supervise(&mut electors, "a fourth attempt", |all| starts(all, 1) > 3 && warns(all, 1));
     let warnings = electors.status(1).unwrap()["warnings"].to_string();
-    assert!(warnings.contains("restart this running node only if it still warns"), "{warnings}");
+    assert!(warnings.contains("restart this node if the warning outlasts a minute"), "{warnings}");
 }
 
 #[test]

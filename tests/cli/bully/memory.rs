@@ -178,7 +178,7 @@ fn new_list_needs_majority_of_old_nodes_with_their_directories() {
     let term = wait_for_votes(&electors, 3);
     stop_all(&mut electors);
     let remedy = format!("--first-term {}", term + 1000);
-    let advice = ["belongs to the nodes 1, 2, 3", "no majority", &remedy];
+    let advice = ["belongs to the nodes 1, 2, 3", "without a majority", &remedy];
     for ids in [&[1][..], &[1, 4, 5]] {
         electors.set_ids(ids);
         run(electors.invocation(1)).expect(6).expect_stderr(&advice);
