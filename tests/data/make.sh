@@ -34,6 +34,7 @@
 #   0.6.0/folder       folder   the first with the folder `member`
 #   0.6.0/KIND         KIND     15898108, for the others
 #   0.7.0/saved        saved    the first that saves etcd's format, and has the file `member/snap`
+#   0.8.0/attributes   attributes   the first whose backups keep owners and hard links
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -862,6 +863,20 @@ stale() {
     sed -i "s|\"[^\"]*:$work|\"PLACE|" backup/.sync/peers.jsonl backup/.sync/runs.jsonl
     zero_reserve backup
     pack source backup
+}
+# Needs root, and Python for the extended attributes.
+attributes() {
+    mkdir -p source/drop
+    echo rows >source/data
+    ln source/data source/drop/link
+    chmod 750 source
+    chmod 1777 source/drop
+    chown 4242:4343 source/data
+    python3 -c 'import os; os.setxattr("source/data", "user.note", b"kept")'
+    sync-peer once source --with backup --send-only --keep 36500d
+    sed -i "s|\"[^\"]*:$work|\"PLACE|" backup/.sync/peers.jsonl backup/.sync/runs.jsonl
+    zero_reserve backup
+    pack backup
 }
 trace() {
     printf '%s\n' 'nodes 3 prevote=off' 'fire n1 election' 'deliver all' 'crash n3' 'propose n1 tea' 'deliver all' \

@@ -9,7 +9,7 @@ pub(crate) fn of_sync(error: Error) -> Failure {
     let mount = ". Mount its disk if that is missing, or else";
     let kind = match error {
         Error::Prepared(_) | Error::Rejected(_) | Error::UnknownPath(_) => Kind::No,
-        Error::Inside { .. } | Error::NotEmpty { .. } => Kind::Usage,
+        Error::Inside { .. } | Error::NotEmpty { .. } | Error::OtherIds(_) => Kind::Usage,
         Error::Unreachable(..) => Kind::Unreachable,
         Error::NoAnswer(root, cause) => {
             let why = format!("sync-peer run for {} does not answer", root.display());
@@ -32,6 +32,9 @@ pub(crate) fn of_sync(error: Error) -> Failure {
         Error::Log { folder, source: LogError::Damaged { .. }, .. } => format!(
             ". Your files are unchanged; to repair the log of folder '{folder}', see docs/sync-peer.md#repair-a-damaged-log"
         ),
+        Error::OtherIds(_) => {
+            ". Add --owners names for the users of this machine, or --owners ids for another system's disk".into()
+        }
         Error::PeerIsDuplicated => ": stop sync-peer for the copy, and run sync-peer init --new-id DIR there".into(),
         Error::IsDuplicated(..) => ". Stop the copy, run sync-peer init --new-id there, and pair it again".into(),
         _ => String::new(),

@@ -34,11 +34,7 @@ pub(super) fn runs(dir: &Path, output: &Output) -> Result<(), Failure> {
             let why = format!("{} is no backup, and this user makes none of it: pass the backup", dir.display());
             return Err(Failure::new(Kind::No, why));
         }
-        rows.extend(kept::runs(&home).map_err(of_sync)?.into_iter().map(|(run, is_kept)| Row {
-            run,
-            with: None,
-            is_kept: Some(is_kept),
-        }));
+        return print_own_runs(kept::runs(&home).map_err(of_sync)?, output);
     }
     for link in &links {
         rows.extend(runs::all(&link.home).map_err(of_sync)?.into_iter().map(|run| Row {
@@ -50,6 +46,15 @@ pub(super) fn runs(dir: &Path, output: &Output) -> Result<(), Failure> {
     if links.len() > 1 {
         rows.sort_by_key(|row| row.run.time);
     }
+    print_runs(rows, output)
+}
+
+/// Prints the runs as a backup knows them.
+pub(super) fn print_own_runs(runs: Vec<(Run, bool)>, output: &Output) -> Result<(), Failure> {
+    print_runs(runs.into_iter().map(|(run, is_kept)| Row { run, with: None, is_kept: Some(is_kept) }).collect(), output)
+}
+
+fn print_runs(rows: Vec<Row>, output: &Output) -> Result<(), Failure> {
     if rows.is_empty() {
         tracing::info!("no run is recorded: sync-peer log lists the changes");
     }

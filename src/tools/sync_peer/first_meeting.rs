@@ -35,7 +35,7 @@ impl FirstMeeting {
             && netbelt_os::process::is_in_foreground();
         let preference = self.preference;
         let decide = move |meeting: &Meeting| if is_interactive { self.ask(meeting) } else { self.decide(meeting) };
-        Terms { preference, is_interactive, decide: Arc::new(decide) }
+        Terms { preference, is_interactive, decide: Arc::new(decide), progress: None }
     }
 
     /// Returns the reason why a script cannot go on without `--prefer`.

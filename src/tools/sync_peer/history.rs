@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::path_args::find_peer;
 use crate::command::{Failure, Kind, Output, escape};
 use crate::folder::{FileSystem, IgnoreRules};
-use crate::merge::{Entry, EventId, Node, RelPath, Rule, Tree, Why};
+use crate::merge::{Entry, EventId, RelPath, Rule, Tree, Why};
 use crate::tools::counted;
 use crate::tools::remedies::of_sync;
 
@@ -56,26 +56,33 @@ fn list(tree: &Tree, path: &RelPath, output: &Output) -> Result<(), Failure> {
         let why = format!("'{path}' does not exist at this time: sync-peer log lists all changes");
         return Err(Failure::not_found(why));
     }
-    let facts = |node: &Node| match &node.entry {
+    print_entries(itself.into_iter().chain(tree.below(path)).map(|(path, node)| (path, &node.entry)), output)
+}
+
+pub(super) fn print_entries<'a>(
+    entries: impl Iterator<Item = (&'a RelPath, &'a Entry)>,
+    output: &Output,
+) -> Result<(), Failure> {
+    let facts = |entry: &Entry| match entry {
         Entry::File { size, mode, mtime, .. } => ("file", Some(format!("{mode:03o}")), Some(*size), Some(*mtime), None),
         Entry::Directory { mode } => ("directory", Some(format!("{mode:03o}")), None, None, None),
         Entry::Symlink { target } => ("link", None, None, None, Some(String::from_utf8_lossy(target).into_owned())),
     };
-    let json = |(path, node): &(&RelPath, &Node)| {
-        let (what, mode, size, time, target) = facts(node);
+    let json = |(path, entry): &(&RelPath, &Entry)| {
+        let (what, mode, size, time, target) = facts(entry);
         let time = time.map(|time| time.to_string());
         let rest = json!({ "type": what, "mode": mode, "bytes": size, "time": time, "target": target });
         path_event("entry", path, rest)
     };
-    let text = |(path, node): &(&RelPath, &Node)| {
-        let (_, mode, size, time, target) = facts(node);
+    let text = |(path, entry): &(&RelPath, &Entry)| {
+        let (_, mode, size, time, target) = facts(entry);
         let size = size.map_or_else(|| "-".to_owned(), |size| size.to_string());
-        let mark = if node.entry.is_directory() { "/" } else { "" };
+        let mark = if entry.is_directory() { "/" } else { "" };
         let target = target.as_deref().map_or_else(String::new, |target| format!(" -> {}", escape::harmless(target)));
         let (mode, time) = (mode.unwrap_or_else(|| "-".to_owned()), time.map_or_else(|| "-".to_owned(), format_time));
         format!("{mode:>3}  {size:>12}  {time:<20}  {path}{mark}{target}")
     };
-    output.results(itself.into_iter().chain(tree.below(path)), json, text)
+    output.results(entries, json, text)
 }
 
 /// Prints the differences between two points in time.

@@ -34,7 +34,12 @@ pub(super) fn check(command: &Command) -> Result<(), Failure> {
             let dir = quoted(command.dir());
             let remedy = match command {
                 Command::Init { .. } => format!("sync-peer once DIR --with {dir}, or write ./{dir} for a local name"),
-                Command::Restore { path, .. } => format!("sync-peer restore DIR {} --with {dir}", quoted(path)),
+                Command::Restore { paths, .. } => {
+                    format!("sync-peer restore DIR {} --with {dir}", Vec::from_iter(paths.iter().map(quoted)).join(" "))
+                }
+                Command::Runs { .. } => format!("sync-peer runs --with {dir}"),
+                Command::Ls { .. } => format!("sync-peer ls --with {dir}"),
+                Command::Verify { .. } => format!("sync-peer verify --with {dir}"),
                 Command::Checkout { out, .. } => format!("sync-peer restore {} . --with {dir}", quoted(out)),
                 _ => "this command on that host, through ssh".to_owned(),
             };

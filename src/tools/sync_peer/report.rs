@@ -1,6 +1,7 @@
 //! The commands `status`, `conflicts`, `log` and `verify`.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use netbelt_sync::peer::backup::origin::Origin;
 use netbelt_sync::peer::device_names::{DeviceNames, short_id};
@@ -8,11 +9,13 @@ use netbelt_sync::peer::home::Home;
 use netbelt_sync::peer::past::{history_bytes, logged_path, size_of};
 use netbelt_sync::peer::paths::{path_and_reason, path_event, put_path};
 use netbelt_sync::peer::status::Amount;
+use netbelt_sync::peer::with::{Target, Verified};
 use netbelt_sync::peer::{Error, control, verify};
 use serde_json::json;
 
 use super::backups;
-use crate::command::{Failure, Kind, Output};
+use super::progress::Bar;
+use crate::command::{Failure, Kind, Output, escape};
 use crate::folder::IgnoreRules;
 use crate::merge::{Entry, Event, RelPath};
 use crate::sync;
@@ -185,28 +188,43 @@ impl From<Error> for Aborted {
     }
 }
 
-pub(super) fn verify(home: &Home, output: &Output) -> Result<(), Failure> {
-    let mut different = 0;
-    let (all, is_damaged) = verify::verify(home, |path, what| {
-        different += 1;
-        let json = path_event("difference", path, json!({ "what": what }));
-        output.result(&json, || format!("{path}: {what}")).map_err(Aborted)
+fn print_difference(path: &RelPath, what: &str, output: &Output) -> Result<(), Failure> {
+    output.result(&path_event("difference", path, json!({ "what": what })), || {
+        format!("{path}: {}", escape::harmless(what))
     })
-    .map_err(|Aborted(failure)| failure)?;
+}
+
+fn print_summary(all: Amount, different: u64, output: &Output) -> Result<(), Failure> {
     let json = json!({ "event": "verify", "files": all.files, "bytes": all.bytes, "different": different });
-    output.result(&json, || format!("{all}: {}", counted(different, "difference")))?;
-    let remedy = match (different, is_damaged) {
-        (0, _) => return Ok(()),
-        (_, true) if home.source().map_err(of_sync)?.is_some() => {
-            ". Move the damaged files away, and run the backup again"
-        }
-        _ if home.source().map_err(of_sync)?.is_some() => {
-            ". A complete run of the backup repairs current files, but no old versions"
-        }
-        (_, true) if home.is_link() => ". Get the damaged files back with sync-peer restore DIR PATH --with BACKUP",
-        _ if home.is_link() => ". The next run backs up these changes",
-        (_, true) => ". Read docs/sync-peer.md#repair-damaged-files before you start sync-peer run",
-        (_, false) => ". Start sync-peer run to fetch missing files and to send changed ones",
+    output.result(&json, || format!("{all}: {}", counted(different, "difference")))
+}
+
+fn mismatch(dir: &dyn Display, is_damaged: bool, is_backup: bool, is_link: bool) -> Failure {
+    Failure::new(Kind::No, format!("{dir} does not match its log")).remedy(match is_damaged {
+        true if is_backup => ". Move the damaged files away, and run the backup again",
+        false if is_backup => ". A complete run of the backup repairs current files, but no old versions",
+        true if is_link => ". Get the damaged files back with sync-peer restore DIR PATH --with BACKUP",
+        false if is_link => ". The next run backs up these changes",
+        true => ". Read docs/sync-peer.md#repair-damaged-files before you start sync-peer run",
+        false => ". Start sync-peer run to fetch missing files and to send changed ones",
+    })
+}
+
+pub(super) fn verify(home: &Home, bar: &Bar, output: &Output) -> Result<(), Failure> {
+    let mut different = 0;
+    let differs = |path: &RelPath, what: &str| {
+        different += 1;
+        bar.hidden(|| print_difference(path, what, output)).map_err(Aborted)
     };
-    Err(Failure::new(Kind::No, format!("{} does not match its log", home.root.display())).remedy(remedy))
+    let (all, is_damaged) = verify::verify(home, differs, |left| bar.show(left)).map_err(|Aborted(failure)| failure)?;
+    print_summary(all, different, output)?;
+    let is_backup = home.source().map_err(of_sync)?.is_some();
+    if different == 0 { Ok(()) } else { Err(mismatch(&home.root.display(), is_damaged, is_backup, home.is_link())) }
+}
+
+pub(super) fn print_verified(target: &Target, verified: &Verified, output: &Output) -> Result<(), Failure> {
+    let Verified { differences, amount, is_damaged, is_backup } = verified;
+    differences.iter().try_for_each(|(path, what)| print_difference(path, what, output))?;
+    print_summary(*amount, differences.len() as u64, output)?;
+    if differences.is_empty() { Ok(()) } else { Err(mismatch(target, *is_damaged, *is_backup, false)) }
 }

@@ -1,87 +1,135 @@
 //! `sync-peer restore --with`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::Arc;
 
-use netbelt_sync::peer::backup::limits::Limits;
 use netbelt_sync::peer::backup::link::{Link, Route};
 use netbelt_sync::peer::backup::origin::before_last_change;
-use netbelt_sync::peer::compare::Direction;
 use netbelt_sync::peer::home::Home;
 use netbelt_sync::peer::paths::{path_event, put_path};
-use netbelt_sync::peer::with::{Answer, Outcome, Selection, Settings, Target, Terms};
+use netbelt_sync::peer::with::{Omitted, Outcome, RestoreOptions, Selection, Target, is_root};
 use serde_json::json;
 
 use super::args::RemoteProgram;
-use super::synchronise::{self, KEEP_ALL};
+use super::progress::Bar;
 use super::with;
 use crate::command::{Failure, Kind, Output};
 use crate::merge::RelPath;
 use crate::tools::counted;
 use crate::tools::remedies::of_sync;
 
-pub(super) async fn restore(
-    dir: &Path,
-    selection: Selection,
-    (target, remote): (&Target, &RemoteProgram),
-    output: &Output,
-) -> Result<(), Failure> {
-    if Home::open(dir).and_then(|home| home.is_mirror()).unwrap_or(false) {
-        let (dir, path, option) = (dir.display(), &selection.path, if selection.reverted { " --reverted" } else { "" });
-        let why = format!(
-            "{dir} is a mirror, which would revert the files: run sync-peer restore OTHER-DIR {path} --with {dir}{option}"
-        );
-        return Err(Failure::usage(why));
-    }
-    let settings =
-        Settings::of(&synchronise::config(KEEP_ALL), true, Direction::ReceiveOnly, Vec::new(), Limits::default());
-    let terms = Terms { preference: None, is_interactive: false, decide: Arc::new(|_| Ok(Answer::default())) };
-    let (named, mut restored, mut failed) = (selection.path.clone(), 0, 0);
-    let report = |path: &RelPath, outcome| {
-        // A closed stdout must not leave the restore half done.
-        let _ = match outcome {
-            Outcome::Restored { kept: None } if !output.is_json() => {
-                restored += 1;
-                output.line(&path.to_string())
-            }
-            Outcome::Restored { kept } => {
-                restored += 1;
-                let mut json = path_event("restore", path, json!({}));
-                if let Some(kept) = &kept {
-                    put_path(&mut json, "kept", kept);
-                    tracing::warn!("the replaced version of {path} stays as {kept}");
-                }
-                output.result(&json, || path.to_string())
-            }
-            Outcome::Failed(why) => {
-                failed += 1;
-                tracing::error!("{path}: {why}");
-                if output.is_json() {
-                    output.line(&path_event("skip", path, json!({ "why": why })).to_string())
-                } else {
-                    Ok(())
-                }
-            }
-        };
-    };
-    let mut partner = remote.partner(dir, target, settings, terms, output).await?;
-    partner.restore(selection, report).await.map_err(|error| with::failure(error, dir))?;
-    if failed > 0 {
-        return Err(Failure::new(Kind::No, format!("{} could not be restored", counted(failed, "file"))));
-    }
-    if restored == 0 {
-        tracing::info!("'{named}' already has this version: --at selects an earlier one");
-    }
-    Ok(())
+pub(super) struct Restore<'a> {
+    pub(super) selections: Vec<Selection>,
+    pub(super) options: RestoreOptions,
+    pub(super) bar: &'a Bar,
+    pub(super) output: &'a Output,
 }
 
-/// `restore` without `--with` on a source, whose old versions are only in its backup.
-pub(super) async fn restore_source(link: &Link, mut selection: Selection, output: &Output) -> Result<(), Failure> {
-    let Route { with, bring, remote_path } = link.record.route.clone();
-    let target = Target::parse(with).map_err(Failure::local)?;
-    if selection.at.is_none() {
-        selection.at = before_last_change(&link.home, &selection.path).map_err(of_sync)?;
+#[derive(Default)]
+struct Counts {
+    restored: u64,
+    failed: u64,
+    /// The first path that lacks it, and the number of such paths.
+    omitted: BTreeMap<Omitted, (RelPath, u64)>,
+}
+
+impl Restore<'_> {
+    pub(super) async fn run(self, dir: &Path, target: &Target, remote: &RemoteProgram) -> Result<(), Failure> {
+        let names = |quote: &str| {
+            Vec::from_iter(self.selections.iter().map(|it| format!("{quote}{}{quote}", it.path))).join(" ")
+        };
+        if Home::open(dir).and_then(|home| home.is_mirror()).unwrap_or(false) {
+            let (dir, option) = (dir.display(), if self.selections[0].reverted { " --reverted" } else { "" });
+            return Err(Failure::usage(format!(
+                "{dir} is a mirror, which would revert the files: run sync-peer restore OTHER-DIR {} --with {dir}{option}",
+                names("")
+            )));
+        }
+        let mut counts = Counts::default();
+        let mut partner = remote.reader(dir, target, self.bar, self.output).await?;
+        let restored = partner
+            .restore(&self.selections, self.options, |path, outcome| self.report(&mut counts, path, outcome))
+            .await;
+        self.bar.clear();
+        for (what, (first, count)) in &counts.omitted {
+            let others = if *count > 1 { format!(" and {}", counted(count - 1, "more path")) } else { String::new() };
+            let (what, why) = describe(*what);
+            tracing::warn!("left out {what} of {first}{others}: {why}");
+        }
+        restored.map_err(|error| with::failure(error, dir))?;
+        if counts.failed > 0 {
+            return Err(Failure::new(Kind::No, format!("{} could not be restored", counted(counts.failed, "file"))));
+        }
+        if !counts.omitted.is_empty() && is_root() {
+            return Err(Failure::new(Kind::No, "all contents are restored, but not all attributes"));
+        }
+        if counts.restored == 0 {
+            tracing::info!("{} already has this version: --at selects an earlier one", names("'"));
+        }
+        Ok(())
     }
-    tracing::info!("restoring from {target}");
-    restore(&link.home.root, selection, (&target, &RemoteProgram { bring, remote_path }), output).await
+
+    /// `restore` without `--with` on a source, whose old versions are only in its backup.
+    pub(super) async fn run_on_source(mut self, link: &Link) -> Result<(), Failure> {
+        let Route { with, bring, remote_path } = link.record.route.clone();
+        let target = Target::parse(with).map_err(Failure::local)?;
+        for selection in self.selections.iter_mut().filter(|selection| selection.at.is_none()) {
+            selection.at = before_last_change(&link.home, &selection.path).map_err(of_sync)?;
+        }
+        tracing::info!("restoring from {target}");
+        self.run(&link.home.root, &target, &RemoteProgram { bring, remote_path }).await
+    }
+
+    fn report(&self, counts: &mut Counts, path: &RelPath, outcome: Outcome) {
+        let mut count = |omitted: &BTreeSet<Omitted>| {
+            for what in omitted {
+                counts.omitted.entry(*what).or_insert_with(|| (path.clone(), 0)).1 += 1;
+            }
+        };
+        let line = match outcome {
+            Outcome::Omitted(omitted) => return count(&omitted),
+            Outcome::Restored { kept, omitted } => {
+                count(&omitted);
+                counts.restored += 1;
+                kept.iter().for_each(|kept| tracing::warn!("the replaced version of {path} stays as {kept}"));
+                if self.output.is_json() { self.event(path, kept.as_ref(), &omitted) } else { path.to_string() }
+            }
+            Outcome::Failed(why) => {
+                counts.failed += 1;
+                tracing::error!("{path}: {why}");
+                if !self.output.is_json() {
+                    return;
+                }
+                path_event("skip", path, json!({ "why": why })).to_string()
+            }
+        };
+        let _ = self.bar.hidden(|| self.output.line(&line)); // a closed stdout must not leave the restore half done
+    }
+
+    fn event(&self, path: &RelPath, kept: Option<&RelPath>, omitted: &BTreeSet<Omitted>) -> String {
+        let mut json = path_event("restore", path, json!({}));
+        kept.into_iter().for_each(|kept| put_path(&mut json, "kept", kept));
+        if !omitted.is_empty() {
+            json["left_out"] = json!(omitted);
+        }
+        if self.options.is_dry {
+            json["dry_run"] = true.into();
+        }
+        json.to_string()
+    }
+}
+
+fn describe(what: Omitted) -> (&'static str, &'static str) {
+    let refused = if is_root() { "this machine lacks it, or the disk rejects it" } else { "restore as root to get it" };
+    match what {
+        Omitted::Attributes => ("the owner and the attributes", "no intact run of the backup has them"),
+        Omitted::Owner => ("the owner", refused),
+        Omitted::Group => ("the group and its rights", refused),
+        Omitted::Acl => ("the ACL and its rights", "it needs the right group, and a disk with Linux's ACLs"),
+        Omitted::ExtendedAttributes => ("extended attributes", "the disk rejects them"),
+        Omitted::Privileges => {
+            ("setuid, setgid or capabilities", "if you trust the backup's owner, restore as root with --allow-setuid")
+        }
+        Omitted::HardLink => ("the hard link", "the disk rejects it, so this is a copy"),
+    }
 }

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use netbelt_sync::peer::Error;
 use netbelt_sync::peer::add_rules::{add_rules, check_lines, is_in_work_tree, put_on_standby};
 use netbelt_sync::peer::connect::{Connections, Miss};
@@ -15,7 +14,7 @@ use netbelt_sync::peer::discover::discover;
 use netbelt_sync::peer::engine::{Config, Event};
 use netbelt_sync::peer::home::{Home, is_locked};
 use netbelt_sync::peer::rate::RateLimiter;
-use netbelt_sync::peer::status::{Amount, SyncStatus};
+use netbelt_sync::peer::status::SyncStatus;
 use netbelt_sync::peer::with::Unchanged;
 use netbelt_sync::peer::worker::{Briefing, Worker, wait_until_all_blocked};
 use tokio::net::TcpListener;
@@ -27,12 +26,13 @@ use tokio_util::sync::CancellationToken;
 use super::args::Run;
 use super::errors::{blocked_error, deadline_error, fail_if_skipped};
 use super::event_output::{EventPrinter, describe};
+use super::progress::Bar;
 use super::tally::Tally;
 use super::{advice, with};
-use crate::command::{Failure, Kind, OrFail, Output, bar, escape, ready};
+use crate::command::{Failure, Kind, OrFail, Output, escape, ready};
 use crate::sync::{Copies, Keep, Notice};
 use crate::tools::remedies::of_sync;
-use crate::tools::{bind_failure, counted, resolve};
+use crate::tools::{bind_failure, resolve};
 use netbelt_base::tcp;
 use netbelt_base::threads;
 
@@ -164,8 +164,9 @@ async fn synchronise_one(
     if !run.send_only && is_locked(&run.dir) {
         return Err(of_sync(Error::Locked(run.dir)));
     }
+    let bar = Bar::new(shows_progress);
     let set_up = async |target| {
-        let mut partner = with::partner_of(&run, target, &config, once.is_some(), output).await?;
+        let mut partner = with::partner_of(&run, target, &config, once.is_some(), &bar, output).await?;
         let home = partner.set_up().await.map_err(|error| with::failure(error, &run.dir))?;
         Ok::<_, Failure>((home, Some(partner)))
     };
@@ -261,12 +262,9 @@ async fn synchronise_one(
     let connections = port.map(|port| connect(&worker, port, &run, rates));
 
     let (mut status_receiver, last) = (worker.status.clone(), worker.status.clone());
-    let mut progress = None;
     let (mut has_link_failed, mut peers) = (false, String::new());
     let is_done = |now: &SyncStatus| {
-        if shows_progress {
-            show_progress(&mut progress, now.left);
-        }
+        bar.show(now.left);
         once.is_some() && now.has_reached_any()
     };
     let result = tokio::select! {
@@ -320,6 +318,7 @@ async fn synchronise_one(
         }
     };
     let (closed, ()) = tokio::join!(closed, worker.stop());
+    bar.clear();
     closed.and(result)?;
     if stop.is_cancelled() { Ok(()) } else { print_result(peers) }
 }
@@ -414,27 +413,4 @@ fn timeout_error(
     }
     let remedy = with_remedy.unwrap_or("Check that sync-peer run is running on the other side");
     Failure::new(Kind::Unreachable, why).remedy(format!(". {remedy}"))
-}
-
-/// Updates the progress bar, which is visible only while downloads are pending.
-fn show_progress(shown: &mut Option<ProgressBar>, Amount { files, bytes }: Amount) {
-    if files == 0 {
-        if let Some(bar) = shown.take() {
-            bar::show(None);
-            bar.finish_and_clear();
-        }
-        return;
-    }
-    let bar = shown.get_or_insert_with(|| {
-        let bar = ProgressBar::with_draw_target(Some(bytes), ProgressDrawTarget::stderr());
-        let style = ProgressStyle::with_template(
-            "[{bar:30}] {bytes} of {total_bytes}, {msg} missing, {bytes_per_sec}, {eta} left",
-        );
-        bar::show(Some(bar.clone()));
-        bar.with_style(style.expect("the template is valid").progress_chars("=> "))
-    });
-    let all = bar.length().unwrap_or_default().max(bytes); // the total may have grown
-    bar.set_length(all);
-    bar.set_message(counted(files, "file"));
-    bar.set_position(all - bytes);
 }

@@ -68,6 +68,8 @@ fn status_of(stat: &Stat) -> Status {
         device: u64::from(stat.st_dev as u32), // it is signed on macOS
         is_mount_point: false,
         links: stat.st_nlink as u64,
+        user: stat.st_uid,
+        group: stat.st_gid,
     }
 }
 

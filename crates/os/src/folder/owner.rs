@@ -24,6 +24,21 @@ pub struct Owner {
     group: Gid,
 }
 
+/// Changes the owner of a symbolic link. On Linux, it fails if another user has put a file in the link's place.
+pub fn set_link_owner(parent: impl AsFd, name: &[u8], user: Option<u32>, group: Option<u32>) -> io::Result<()> {
+    let (user, group) = (user.map(Uid::from_raw), group.map(Gid::from_raw));
+    #[cfg(target_os = "linux")]
+    {
+        let link = openat(parent, name, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?;
+        if FileType::from_raw_mode(fstat(&link)?.st_mode) != FileType::Symlink {
+            return Err(io::ErrorKind::InvalidInput.into());
+        }
+        Ok(rustix::fs::chownat(link, c"", user, group, AtFlags::EMPTY_PATH)?)
+    }
+    #[cfg(not(target_os = "linux"))]
+    Ok(rustix::fs::chownat(parent, name, user, group, AtFlags::SYMLINK_NOFOLLOW)?)
+}
+
 impl Owner {
     /// Returns the owner of the directory `name`, if this process is root and the owner is not.
     pub fn of(parent: impl AsFd, name: impl Arg) -> Option<Self> {

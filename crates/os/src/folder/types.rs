@@ -18,6 +18,8 @@ pub struct Status {
     /// Only Linux reports this, and only Linux has mounts that keep the device number.
     pub is_mount_point: bool,
     pub links: u64,
+    pub user: u32,
+    pub group: u32,
 }
 
 pub(super) const fn nanoseconds(seconds: i64, fraction: i64) -> i64 {

@@ -216,6 +216,7 @@ pub(super) fn run(
             if engine.rescan() {
                 scan_began = Some(rescan_at);
             }
+            recorder.iter_mut().for_each(Recorder::on_change);
             rescan_at += RESCAN_INTERVAL;
             wait = Some(Duration::ZERO);
         }
@@ -294,6 +295,7 @@ pub(super) fn run(
             .min(rescan_at)
             .min(clean_at)
             .min(left.stale_until.unwrap_or(clean_at))
+            .min(recorder.as_ref().and_then(Recorder::paused_until).unwrap_or(clean_at))
             .saturating_duration_since(Instant::now());
         // Further contents would be dropped, and would have to be requested again. Commands must not wait for long, though.
         if !is_idle && engine.has_enough() && Instant::now() < paused_until {
@@ -357,6 +359,7 @@ pub(super) fn run(
                     drop(permit);
                 }
                 Input::Changed(changes, at) => {
+                    recorder.iter_mut().for_each(Recorder::on_change);
                     for change in changes {
                         match change {
                             Change::Path(path) => engine.touch(path, false),
@@ -505,6 +508,7 @@ fn current_status<'a>(
         peers: peers.map(|peer| (peer.to_string(), has_watcher && engine.is_in_step(*peer))).collect(),
         settled,
         records_runs: true,
+        keeps_attributes: true,
         skipped: engine.troubles().chain(repositories).map(with_reason).chain(doubtful).collect(),
         left: left.count(engine, settled),
         unwatched: engine.unwatched().iter().filter(|_| has_watcher).map(ToString::to_string).collect(),

@@ -42,6 +42,9 @@ pub enum Error {
     /// A request or a point in time is invalid. The text is that of the control socket, and includes its remedy.
     #[error("{0}")]
     Rejected(String),
+    /// The text names a stored user or group whose name or id means another one here.
+    #[error("{0}")]
+    OtherIds(String),
     #[error("the log has no path '{0}': pass a path relative to the directory")]
     UnknownPath(RelPath),
     #[error("{out} is inside {root}, so its files would be sent to the peers: choose a directory outside")]

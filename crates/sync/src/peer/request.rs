@@ -52,6 +52,11 @@ pub enum Request {
         path: String,
         at: Option<String>,
     },
+    /// Lists what `Restore` would change. A process of 0.7.0 would ignore a further field, and restore.
+    PlanRestore {
+        path: String,
+        at: Option<String>,
+    },
     /// Fetches old versions from peers. Each element is a content id and its size in bytes.
     Bring {
         contents: Vec<(String, u64)>,
@@ -114,7 +119,7 @@ enum RequestState {
     /// Waits until this directory and its peers have finished their scans.
     Verifying,
     /// Waits for the directory scan to finish, and then restores `path`.
-    ToRestore { path: String, at: Option<String> },
+    ToRestore { path: String, at: Option<String>, is_dry: bool },
     /// Waits for the directory scan to finish, and then deletes all versions of `path`.
     ToForget { path: String },
     /// Waits until all versions of these paths are deleted locally.
@@ -179,7 +184,11 @@ impl PendingRequest {
             }
             Request::Restore { path, at } => {
                 engine.scan_all();
-                RequestState::ToRestore { path, at }
+                RequestState::ToRestore { path, at, is_dry: false }
+            }
+            Request::PlanRestore { path, at } => {
+                engine.scan_all();
+                RequestState::ToRestore { path, at, is_dry: true }
             }
             Request::Bring { contents } => {
                 let contents: Vec<_> =
@@ -232,7 +241,7 @@ impl PendingRequest {
             return Ok(self.earlier.is_listed() && !was_listed); // listing makes checks due
         }
         let versions = match &self.state {
-            RequestState::ToRestore { path, at } => {
+            RequestState::ToRestore { path, at, is_dry } => {
                 let rules = engine.ignore_rules().0.clone();
                 // Without `--at`, undo the last change of the path. Two kinds of change are not in the event log: the corruption of a file,
                 // and a deletion that awaits confirmation. Check for these first, and then fall back to the log.
@@ -245,7 +254,10 @@ impl PendingRequest {
                 };
                 if unlogged.is_empty() {
                     engine.whole_history().map_err(|error| error.to_string()).and_then(|all| {
-                        let versions = versions(all, &rules, path, at.as_deref())?;
+                        let mut versions = versions(all, &rules, path, at.as_deref())?;
+                        versions.retain(|(path, entry)| {
+                            !is_dry || all.tree().at(path).is_none_or(|node| node.entry != *entry)
+                        });
                         Ok((at.clone().or_else(|| undo_point(all, &path_of(path).ok()?, &versions)), versions))
                     })
                 } else {
@@ -267,6 +279,10 @@ impl PendingRequest {
         };
         match versions {
             Err(why) => self.state = RequestState::Done(Err(why)),
+            Ok((_, versions)) if matches!(self.state, RequestState::ToRestore { is_dry: true, .. }) => {
+                let planned = versions.iter().map(|(path, _)| path_event("restore", path, json!({ "dry_run": true })));
+                self.state = RequestState::Done(Ok(json!({ "restored": Vec::from_iter(planned) })));
+            }
             Ok((at, versions)) => {
                 let left = versions.iter().map(|(path, _)| path.clone()).collect();
                 self.state = RequestState::Restoring { left, done: Vec::new(), failed: Vec::new(), at };

@@ -33,6 +33,8 @@ pub struct SyncStatus {
     pub stuck: BTreeSet<String>,
     /// Always true. An agent rejects a process that lacks it.
     pub records_runs: bool,
+    /// Always true, and missing in 0.7.0.
+    pub keeps_attributes: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -40,6 +42,9 @@ pub struct Amount {
     pub files: u64,
     pub bytes: u64,
 }
+
+/// Receives the work that is left.
+pub type Progress = std::sync::Arc<dyn Fn(Amount) + Send + Sync>;
 
 impl Amount {
     pub const fn add_file(&mut self, size: u64) {

@@ -4,10 +4,12 @@ use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::io;
 
+use super::backup::attributes::stored;
 use super::backup::kept;
 use super::backup::runs::{self, Ledger};
 use super::error::Error;
 use super::home::Home;
+use super::past::size_of;
 use super::status::Amount;
 use crate::folder::{Disk, FileHasher, FileSystem, IgnoreRules, Kind as Is, Manifest, Stat, is_left_behind};
 use crate::merge::{Entry, PRIVATE, RelPath, Tree};
@@ -39,10 +41,11 @@ pub fn count_mismatches(disk: &Disk, tree: &Tree, rules: &IgnoreRules) -> Amount
 
 /// Verifies every signature in the event log, and checks that every file has the content that the log records. In a backup, also
 /// reads the old versions.
-/// Calls `differs` for each difference. Returns the amount of files in the log, and true if a file seems to be damaged.
+/// Calls `differs` for each difference, and `progress` with the current files that are left. Returns the amount of files in the log, and true if a file seems to be damaged.
 pub fn verify<E: From<Error>>(
     home: &Home,
     mut differs: impl FnMut(&RelPath, &str) -> Result<(), E>,
+    mut progress: impl FnMut(Amount),
 ) -> Result<(Amount, bool), E> {
     let (history, disk) = (home.read_log(true)?, home.disk()?);
     let (rules, _) = IgnoreRules::read(&disk).map_err(home.read_error())?;
@@ -68,15 +71,22 @@ pub fn verify<E: From<Error>>(
         index.get(path).is_none_or(|known| !known.on_disk().entry.is_alike(entry)) && (!is_needed || is_restorable())
     };
     let (mut amount, mut is_damaged) = (Amount::default(), false);
-    for (path, node) in history.tree().iter().filter(|(path, node)| !rules.is_ignored(path, node.entry.is_directory()))
-    {
-        if let Entry::File { size, .. } = node.entry {
-            amount.add_file(size);
-        }
+    let current = || history.tree().iter().filter(|(path, node)| !rules.is_ignored(path, node.entry.is_directory()));
+    current().filter_map(|(_, node)| size_of(&node.entry)).for_each(|size| amount.add_file(size));
+    let mut left = amount;
+    for (path, node) in current() {
+        let (before, size) = (left, size_of(&node.entry));
+        let mut on_read = |bytes: u64| {
+            progress(Amount { bytes: before.bytes.saturating_sub(bytes.min(size.unwrap_or(0))), ..before })
+        };
+        left = Amount {
+            files: left.files - u64::from(size.is_some()),
+            bytes: left.bytes.saturating_sub(size.unwrap_or(0)),
+        };
         // After an incomplete run, a backup has the only copy of the previous version.
         let older = present.as_ref().and_then(|present| present.at(path)).filter(|older| !older.is_alike(&node.entry));
-        let found = difference(&disk, path, &node.entry).and_then(|found| match found.and(older) {
-            Some(older) => Ok(difference(&disk, path, older)?.or(Some(UNRECEIVED))),
+        let found = difference(&disk, path, &node.entry, &mut on_read).and_then(|found| match found.and(older) {
+            Some(older) => Ok(difference(&disk, path, older, |_| {})?.or(Some(UNRECEIVED))),
             None => Ok(found),
         });
         match found {
@@ -89,6 +99,7 @@ pub fn verify<E: From<Error>>(
             Err(error) => differs(path, &format!("it cannot be read: {error}"))?,
         }
     }
+    progress(left);
     let known: BTreeSet<_> = history.tree().iter().map(|(path, _)| path).collect();
     let mut open = vec![RelPath::root()];
     while let Some(directory) = open.pop() {
@@ -113,12 +124,18 @@ pub fn verify<E: From<Error>>(
     }
     if present.is_some() {
         kept::faults(home, &history, &rules)?.iter().try_for_each(|(path, what)| differs(path, what))?;
+        stored::faults(home)?.iter().try_for_each(|what| differs(&RelPath::root(), what))?;
     }
     Ok((amount, is_damaged))
 }
 
 /// Describes how the file at `path` differs from `entry`. Returns `None` if they match.
-fn difference(disk: &Disk, path: &RelPath, entry: &Entry) -> io::Result<Option<&'static str>> {
+fn difference(
+    disk: &Disk,
+    path: &RelPath,
+    entry: &Entry,
+    mut on_read: impl FnMut(u64),
+) -> io::Result<Option<&'static str>> {
     let Some(stat) = disk.find(path)? else { return Ok(Some(MISSING)) };
     Ok(match (entry, stat.kind) {
         (Entry::Directory { .. }, Is::Directory) => None,
@@ -127,7 +144,12 @@ fn difference(disk: &Disk, path: &RelPath, entry: &Entry) -> io::Result<Option<&
         (Entry::File { content, size, mtime, .. }, Is::File) => {
             let (file, mut buffer) = (disk.open(path)?, vec![0; 1 << 20]);
             let mut hasher = FileHasher::new(*size, &Manifest::default());
-            while hasher.work(disk, &file, &mut buffer)? {}
+            let mut read = 0;
+            on_read(read);
+            while hasher.work(disk, &file, &mut buffer)? {
+                read += buffer.len() as u64;
+                on_read(read);
+            }
             let is_same = hasher.finish().is_some_and(|manifest| manifest.content() == *content);
             let what = if stat.mtime == *mtime { DAMAGED } else { "it has another content" };
             (!is_same).then_some(what)

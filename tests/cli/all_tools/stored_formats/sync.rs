@@ -338,3 +338,17 @@ fn set_place(peers: impl IntoIterator<Item = PathBuf>, dir: &Path) {
         edit(&peer.join(".sync/peers.jsonl"), "PLACE", &place);
     }
 }
+
+#[test]
+fn sync_peer_restores_stored_attributes() {
+    use std::os::unix::fs::MetadataExt;
+
+    let dir = tempfile::tempdir().unwrap();
+    unpack("0.8.0/attributes", dir.path());
+    succeed(dir.path(), "verify backup");
+    succeed(dir.path(), "restore out . --with backup --owners ids");
+    let [data, link, drop] =
+        ["data", "drop/link", "drop"].map(|path| dir.path().join("out").join(path).metadata().unwrap());
+    assert_eq!((data.ino(), drop.mode() & 0o7777), (link.ino(), 0o1777));
+    assert_eq!((data.uid(), data.gid()) == (4242, 4343), rustix::process::geteuid().is_root());
+}

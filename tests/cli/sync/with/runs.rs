@@ -95,7 +95,10 @@ fn interrupted_restore_reports_each_written_file() {
     site.set_ssh(&format!("({SSH}) | {{ dd bs=1 count=50000 2>/dev/null; cat >/dev/null; }}"));
     let mut restore = Process::start(site.command(&["restore", "out", ".", "--with", "host:b"]));
     site.wait_for("out/a/59");
-    site.wait_for("out/z/.sync-peer-restore.tmp~");
+    eventually("a temporary file", || {
+        fs::read_dir(site.path("out/z")).ok().and_then(|mut all| all.next()).ok_or("none")
+    })
+    .unwrap();
     restore.signal("TERM");
     assert!(!restore.wait_for_exit().success());
     assert_eq!(restore.out.text().lines().filter(|line| line.contains("a/")).count(), 50);
@@ -159,7 +162,10 @@ fn restore_after_a_cut_run_gives_the_last_one_that_ended() {
 
     let advice = result.stderr.split_once("add --at ").unwrap().1.split_whitespace().next().unwrap();
     site.run(&format!("restore later . --with b --at {advice}")).expect(1).expect_stderr(&["tuesday"]);
-    ["note", "old"].iter().for_each(|name| drop(site.run(&format!("restore named {name} --with b")).expect(0)));
+    // Only the end of a run brings the owners.
+    let incomplete = i32::from(rustix::process::geteuid().is_root());
+    site.run("restore named note --with b").expect(incomplete).expect_stderr(&["left out the owner"]);
+    site.run("restore named old --with b").expect(0);
     assert_eq!([site.files("later"), site.files("named")], ["note", "note old"]);
 
     // An earlier release removes the mark when it receives data.

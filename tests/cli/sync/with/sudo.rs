@@ -3,10 +3,10 @@
 use super::*;
 use crate::common::copy_program;
 
-const AS_OWNER: &str = "setpriv --reuid=65534 --regid=65534 --clear-groups env XDG_STATE_HOME=$PWD/own";
+pub(super) const AS_OWNER: &str = "setpriv --reuid=65534 --regid=65534 --clear-groups env XDG_STATE_HOME=$PWD/own";
 
 /// Returns a site of the user `nobody`, who may have no access to the build directory.
-fn site_of_other_user() -> Option<Site> {
+pub(super) fn site_of_other_user() -> Option<Site> {
     if !rustix::process::geteuid().is_root() {
         skip("root");
         return None;
@@ -51,12 +51,12 @@ fn root_gives_away_no_linked_file() {
 }
 
 #[test]
-fn root_keeps_its_files_in_a_shared_directory_and_in_a_restore() {
+fn root_keeps_its_files_in_a_shared_directory_and_restores_their_owner() {
     let Some(site) = site_of_other_user() else { return };
     site.shell(&format!("mkdir -m 1777 b; {AS_OWNER} sh -ec './sync-peer init b; ./sync-peer init out'"));
     site.back_up("");
     site.run("restore out a --with b").expect(0);
-    assert_eq!(site.shell("stat -c %u b/a out/a b/.sync/index b/.sync/events.jsonl"), "0 0 65534 65534");
+    assert_eq!(site.shell("stat -c %u b/a out/a b/.sync/index b/.sync/events.jsonl"), "0 65534 65534 65534");
 }
 
 #[test]

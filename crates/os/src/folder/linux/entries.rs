@@ -50,5 +50,7 @@ pub(crate) fn status(directory: impl AsFd, name: impl Arg, flags: AtFlags) -> Re
         device: fs::makedev(stat.stx_dev_major, stat.stx_dev_minor),
         is_mount_point: stat.stx_attributes.contains(StatxAttributes::MOUNT_ROOT),
         links: stat.stx_nlink.into(),
+        user: stat.stx_uid,
+        group: stat.stx_gid,
     })
 }

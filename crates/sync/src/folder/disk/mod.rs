@@ -3,6 +3,7 @@
 //! Paths are passed to `openat2` relative to the root, with a flag that makes the kernel reject symbolic links. System calls such as
 //! `rename` and `unlink` have no such flag. They are therefore called with an open parent directory and a single file name.
 
+mod attributes;
 mod flusher;
 mod modes;
 mod spelling;
@@ -30,6 +31,7 @@ use flusher::Flusher;
 use spelling::Spelling;
 use trail::Trail;
 
+use super::attributes::Readings;
 use super::file_system::{
     FailedEntry, FileSystem, Kind, Listing, Stat, copy_with_buffer, is_absent, not_a_file, read_pieces,
 };
@@ -60,6 +62,8 @@ pub struct Disk {
     owner: Option<Owner>,
     /// True if that user owns only `.sync`, and not the directory around it.
     is_shared: bool,
+    /// Set for the engine of a backup's source.
+    readings: OnceLock<Mutex<Readings>>,
 }
 
 impl Disk {
@@ -124,6 +128,7 @@ impl Disk {
             lasting_id,
             owner: None,
             is_shared: false,
+            readings: OnceLock::new(),
         }
     }
 
@@ -326,8 +331,14 @@ impl FileSystem for Disk {
 
     fn open(&self, path: &RelPath) -> io::Result<File> {
         match self.open_at(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY) {
-            Ok(file) if os::status(&file)?.kind == FileType::RegularFile => Ok(file.into()),
-            Ok(_) => Err(not_a_file()),
+            Ok(file) => {
+                let (status, file) = (os::status(&file)?, File::from(file));
+                if status.kind != FileType::RegularFile {
+                    return Err(not_a_file());
+                }
+                self.on_open(path, &file, status);
+                Ok(file)
+            }
             // Use `stat` to tell two causes of these errors apart. If the path is a symbolic link or a socket, `stat` succeeds, so return
             // "not a file". If a parent is not a directory, `stat` fails, so return its error.
             Err(error)

@@ -62,6 +62,9 @@ pub struct Record {
     pub(in crate::peer) device: Option<u64>,
     /// Always written as true, because 0.7.0 requires it.
     pub(in crate::peer) records_runs: bool,
+    /// False if the backup has 0.7.0, which rejects the notes about attributes.
+    #[serde(default)]
+    pub(in crate::peer) keeps_attributes: bool,
 }
 
 #[derive(Clone)]

@@ -1,10 +1,11 @@
 //! A backup: the target of `--send-only`, and the link that leads to it.
 //!
 //! - `link` keeps the log, the index and the lock of each link outside the source. That state is only a cache.
-//! - `identity`, `limits` and `runs` are what the backup itself stores. `omissions` are part of a run.
+//! - `identity`, `limits` and `runs` are what the backup itself stores. `omissions` and `attributes` are part of a run.
 //! - `recorder` runs beside both engines, and turns the end of a run into its record.
 //! - `origin` finds the right state for a command that names a source, and `kept` checks the versions of the runs.
 
+pub(super) mod attributes;
 pub(super) mod identity;
 pub mod kept;
 pub mod limits;

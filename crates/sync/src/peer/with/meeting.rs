@@ -40,6 +40,8 @@ pub struct Terms {
     pub is_interactive: bool,
     /// May block. Its error is the reason for a refusal.
     pub decide: Arc<Decide>,
+    /// Receives the work that the other side, or a restore, has left.
+    pub progress: Option<crate::peer::status::Progress>,
 }
 
 #[derive(Clone, Copy, Default)]

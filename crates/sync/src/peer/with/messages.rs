@@ -76,7 +76,14 @@ pub(super) enum Query {
         /// These two are always true. An agent of 0.7.0 requires them.
         with_parents: bool,
         with_run: bool,
+        /// The pieces of a list of attributes follow the missing paths.
+        #[serde(default)]
+        with_attributes: bool,
     },
+    /// The runs of a backup come back, each with true if all its versions are there.
+    Runs,
+    /// The differences from the log come back, and then the rest of the result.
+    Verify { reports_progress: bool },
     /// The agent sets a list of paths aside at its start.
     SetAside,
     /// The digest of the events comes back, or `null` if the directory needs an engine.
@@ -120,6 +127,8 @@ pub struct Settings {
     pub(super) rules: Vec<String>,
     /// The limits that the user has named.
     pub(super) limits: Limits,
+    #[serde(default)]
+    pub(super) reports_progress: bool,
 }
 
 impl Settings {
@@ -143,6 +152,7 @@ impl Settings {
             direction,
             rules,
             limits,
+            reports_progress: false,
         }
     }
 

@@ -5,9 +5,8 @@
 //! - `messages` has the JSON lines that both exchange before the usual handshake. The path is in them, so no shell ever sees it.
 //! - `side` decides whether two directories belong together before either is changed, and sets them up.
 //! - `judgement` decides whether a directory may be the source of a backup, from the `coverage` of its files.
-//! - `meeting` compares their files before the first synchronisation, and `retrieve` copies old versions out of the other directory. Both
-//!   send `queries`, which the agent answers without an engine. `selection` finds the versions for a restore, and
-//!   `second_writer` speeds it up.
+//! - `meeting` compares their files before the first synchronisation, and `restore` copies old versions out of the other directory. Both
+//!   send `queries`, which the agent answers without an engine. `selection` finds the versions for a restore.
 //!
 //! The agent logs to stderr. At the end of its input, it closes its engine, and its exit code is the result.
 
@@ -18,17 +17,18 @@ mod judgement;
 mod meeting;
 mod messages;
 mod partner;
+mod progress;
 mod queries;
-mod retrieve;
-mod second_writer;
+mod restore;
 mod selection;
 mod side;
 mod target;
 
+pub use crate::folder::attributes::{Omitted, is_root};
 pub use error::PartnerError;
 pub use meeting::{Answer, Meeting, Preference, Terms};
 pub use messages::Settings;
-pub use partner::{AGENT, Partner, Unchanged};
-pub use retrieve::{Outcome, Selection};
+pub use partner::{AGENT, Partner, Unchanged, Verified};
+pub use restore::{Outcome, Owners, RestoreOptions, Selection};
 pub use side::Mismatch;
 pub use target::Target;

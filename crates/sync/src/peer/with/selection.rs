@@ -3,7 +3,7 @@
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
-use super::retrieve::Selection;
+use super::restore::Selection;
 use crate::folder::FileSystem;
 use crate::merge::{Entry, History, Moment, RelPath, WallTime};
 use crate::peer::backup::kept;
@@ -22,6 +22,8 @@ pub(super) struct Selected {
     pub(super) outdated: Vec<RelPath>,
     /// The start of the run that has the versions.
     pub(super) run: Option<WallTime>,
+    /// That run, if it has them under these names.
+    pub(super) whole_run: Option<Run>,
     /// True if the versions are those of the latest event. The files of the directory may then be behind.
     pub(super) is_head: bool,
     /// True if ignored versions may never have arrived.
@@ -35,7 +37,14 @@ impl Selected {
     }
 
     fn of_run(run: &Run, moment: Option<Moment>, versions: Vec<(RelPath, Entry)>) -> Self {
-        Self { versions, run: Some(run.time), may_lack_ignored: run.lacks_ignored, moment, ..Self::default() }
+        Self {
+            versions,
+            run: Some(run.time),
+            whole_run: Some(run.clone()),
+            may_lack_ignored: run.lacks_ignored,
+            moment,
+            ..Self::default()
+        }
     }
 
     pub(super) fn add_parents(&mut self, history: &History, path: &RelPath) {
@@ -132,16 +141,16 @@ fn at_moment(home: &Home, history: &History, path: &RelPath, moment: Moment) -> 
         let is_head = history.events_from(history.count().saturating_sub(1)).any(|last| end == Moment::After(last.id));
         return Ok(Selected { moment: Some(end), is_head, ..Selected::of_log(logged()?) });
     };
-    let versions = match state.files(history, path) {
-        RunFiles { stored, .. } if !stored.is_empty() => stored,
-        RunFiles { unreceived, .. } if unreceived.is_empty() => logged()?, // the path may have had another name
-        RunFiles { .. } => {
-            return Err(Error::Rejected(format!(
-                "the backup had not received '{path}' at this time: try another --at"
-            )));
+    match state.files(history, path) {
+        RunFiles { stored, .. } if !stored.is_empty() => Ok(Selected::of_run(&run, Some(end), stored)),
+        // The path may have had another name.
+        RunFiles { unreceived, .. } if unreceived.is_empty() => {
+            Ok(Selected { whole_run: None, ..Selected::of_run(&run, Some(end), logged()?) })
         }
-    };
-    Ok(Selected::of_run(&run, Some(end), versions))
+        RunFiles { .. } => {
+            Err(Error::Rejected(format!("the backup had not received '{path}' at this time: try another --at")))
+        }
+    }
 }
 
 /// Returns the last version that a mirror has reverted at each path in `top`.

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::folder::attributes::FileKey;
 use crate::folder::{FileSystem, IgnoreRules, Kind, Stat};
 use crate::merge::{RelPath, WallTime};
 use crate::sync::Engine;
@@ -29,6 +30,9 @@ pub(crate) struct Walk {
     rules: Fingerprint,
     /// The ctime of each file.
     pub(crate) ctimes: Vec<WallTime>,
+    /// The sum of [`FileKey::term`] for all entries but directories.
+    pub(crate) sum_of_files: u64,
+    pub(crate) subdirectories: Vec<RelPath>,
 }
 
 impl Walk {
@@ -39,16 +43,20 @@ impl Walk {
         mut on_ignored: impl FnMut(&RelPath, &str, &Path),
     ) -> Self {
         let mut sums = ByDirectory::default();
-        let mut ctimes = Vec::new();
+        let mut walk = Self::default();
         let walked = IgnoreRules::walk(disk, Some(pinned), |path, found| match found {
             Err((rule, file)) => on_ignored(path, rule, file),
             Ok(stat) => {
-                ctimes.extend((stat.kind == Kind::File).then_some(stat.ctime));
+                walk.ctimes.extend((stat.kind == Kind::File).then_some(stat.ctime));
+                match stat.kind {
+                    Kind::Directory => walk.subdirectories.push(path.clone()),
+                    _ => walk.sum_of_files = walk.sum_of_files.wrapping_add(FileKey::of(stat).term()),
+                }
                 sums.around(path).add_stat(path, stat);
             }
         });
         let (rules, is_complete) = walked.unwrap_or_default();
-        let mut walk = Self { is_complete, directories: sums.finish(), rules: Fingerprint::default(), ctimes };
+        (walk.is_complete, walk.directories) = (is_complete, sums.finish());
         rules.texts().for_each(|(level, text)| walk.rules.add(level, text));
         walk
     }

@@ -4,6 +4,7 @@ use std::io;
 
 use bytes::Bytes;
 
+use crate::folder::attributes::FileKey;
 use crate::folder::{FileSystem, Inventory};
 use crate::merge::{DeviceId, Entry, RelPath, WallTime};
 use crate::sync::Engine;
@@ -15,6 +16,26 @@ impl<F: FileSystem> Engine<F> {
         if let Some(peer) = self.shared.peers.get_mut(&to) {
             peer.priority_queue.push_back(Packet::Note(note));
         }
+    }
+
+    pub(crate) const fn disk(&self) -> &F {
+        &self.shared.disk
+    }
+
+    /// Returns true if no event waits in the queue to `peer`. A note overtakes such events.
+    pub(crate) fn has_sent_events(&self, peer: DeviceId) -> bool {
+        self.shared.peers.get(&peer).is_some_and(|peer| peer.has_taken(usize::MAX))
+    }
+
+    /// Returns the entries of the log by path, each with the state of the file from which it was read, if that is known.
+    pub(crate) fn origins(&self) -> impl Iterator<Item = (&RelPath, &Entry, Option<FileKey>)> {
+        let (index, tree) = (&self.shared.index, self.shared.history.tree());
+        let has_inodes = !index.has_transient_inodes();
+        tree.iter().map(move |(path, node)| {
+            let known = index.get(path).filter(|known| has_inodes && known.on_disk.entry.is_alike(&node.entry));
+            let stamp = known.and_then(|known| known.stamp);
+            (path, &node.entry, stamp.map(|it| FileKey { device: it.device, inode: it.inode, ctime: it.ctime.0 }))
+        })
     }
 
     /// Returns a number that grows when the rules of a source change, or when a further rule matches.

@@ -3,16 +3,17 @@
 //! The thread handles only the usual case. It changes no directory's mode and replaces nothing, so it cannot disturb the first thread. It
 //! returns each file that it could not write, and the first thread then tries again, and reports the failure.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use super::placing::{finish, temporary_name};
+use crate::folder::attributes::{Omitted, Wanted};
 use crate::folder::{Disk, FileSystem, Hasher};
 use crate::merge::{Entry, RelPath};
 use netbelt_base::threads;
 
-/// The default rules ignore this name.
-pub(super) const TEMPORARY: &[u8] = b".sync-peer-restore.2.tmp~";
 pub(super) const MAX_FILE_BYTES: u64 = 64 << 10;
 /// Fewer files are not worth a thread.
 pub(super) const MIN_FILES: usize = 16;
@@ -24,6 +25,7 @@ pub(super) struct NewFile {
     pub(super) number: usize,
     pub(super) name: RelPath,
     pub(super) entry: Entry,
+    pub(super) wanted: Option<Wanted>,
     pub(super) bytes: Vec<u8>,
 }
 
@@ -48,16 +50,19 @@ impl Batch {
 /// A batch that is being written. Dropping it waits for the thread, so that no temporary file remains.
 pub(super) struct Writing {
     files: Arc<Vec<NewFile>>,
-    /// Returns whether each file was written. `None` if no thread has started.
-    thread: Option<JoinHandle<Vec<bool>>>,
+    /// `None` if no thread has started.
+    thread: Option<JoinHandle<Vec<Written>>>,
 }
+
+/// What a file lacks, or `None` if it was not written.
+type Written = Option<BTreeSet<Omitted>>;
 
 impl Writing {
     pub(super) fn start(directory: io::Result<Disk>, batch: Batch) -> Self {
         let files = Arc::new(batch.files);
         let shared = Arc::clone(&files);
         let spawn = |directory: Disk| {
-            threads::spawn("restore", move || shared.iter().map(|file| write(&directory, file).is_some()).collect())
+            threads::spawn("restore", move || shared.iter().map(|file| write(&directory, file)).collect())
         };
         Self { files, thread: directory.and_then(spawn).ok() }
     }
@@ -66,10 +71,10 @@ impl Writing {
         self.thread.as_ref().is_none_or(JoinHandle::is_finished)
     }
 
-    /// Waits for the thread. Returns each file, and whether it was written.
-    pub(super) fn finish(&mut self) -> impl Iterator<Item = (&NewFile, bool)> + Send {
+    /// Waits for the thread. Returns each file with its result.
+    pub(super) fn finish(&mut self) -> impl Iterator<Item = (&NewFile, Written)> + Send {
         let written = self.thread.take().and_then(|thread| thread.join().ok()).unwrap_or_default();
-        self.files.iter().zip(written.into_iter().chain(std::iter::repeat(false)))
+        self.files.iter().zip(written.into_iter().chain(std::iter::repeat(None)))
     }
 }
 
@@ -79,16 +84,16 @@ impl Drop for Writing {
     }
 }
 
-fn write(directory: &Disk, NewFile { name, entry, bytes, .. }: &NewFile) -> Option<()> {
+fn write(directory: &Disk, NewFile { name, entry, wanted, bytes, .. }: &NewFile) -> Written {
     let Entry::File { content, size, mode, mtime } = *entry else { return None };
     let mut hasher = Hasher::new(size);
     hasher.update(bytes);
     hasher.finish().filter(|manifest| manifest.content() == content)?;
-    let temp = RelPath::from_slice(TEMPORARY).ok()?;
+    let temp = temporary_name(2).ok()?;
     let placed = directory.create(&temp).and_then(|file| {
         directory.write_at(&file, bytes, 0)?;
-        directory.set_attributes(&file, mode, mtime)?;
-        directory.rename_new(&temp, name)
+        let omitted = finish(directory, &file, mode, mtime, wanted.as_ref())?;
+        directory.rename_new(&temp, name).map(|()| omitted)
     });
     placed.inspect_err(|_| drop(directory.remove_file(&temp))).ok()
 }

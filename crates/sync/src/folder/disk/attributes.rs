@@ -1,0 +1,80 @@
+//! Reads and sets the [`Attributes`] of a path, and makes hard links.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use netbelt_os::folder::{self as os, Status};
+use rustix::fs::{self, AtFlags, FileType, OFlags};
+
+use super::{Disk, stat_of};
+use crate::folder::attributes::{Attributes, FileKey, Omitted, Readings, Wanted};
+use crate::folder::{FileSystem, Stat};
+use crate::merge::RelPath;
+
+const TO_READ: OFlags = OFlags::RDONLY.union(OFlags::NONBLOCK).union(OFlags::NOCTTY);
+
+impl Disk {
+    /// From now on, adds each file that is opened to `readings`.
+    pub(crate) fn read_attributes_into(&self, readings: Readings) {
+        self.readings.get_or_init(|| Mutex::new(readings));
+    }
+
+    pub(crate) fn readings(&self) -> Option<MutexGuard<'_, Readings>> {
+        Some(self.readings.get()?.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(super) fn on_open(&self, path: &RelPath, file: &File, status: Status) {
+        if let Some(mut readings) = self.readings().filter(|_| !path.is_private())
+            && let Ok(attributes) = Attributes::of_file(file, &status)
+        {
+            readings.insert(FileKey::of(&stat_of(status)), attributes, status.links > 1);
+        }
+    }
+
+    /// A symbolic link has only an owner and a group.
+    pub(crate) fn attributes(&self, path: &RelPath, is_symlink: bool) -> io::Result<(Stat, Attributes)> {
+        if is_symlink {
+            let (directory, name) = self.open_parent(path)?;
+            let status = os::status_at(directory, name)?;
+            return Ok((stat_of(status), Attributes::of_status(&status)));
+        }
+        let file = File::from(self.open_at(path, TO_READ)?);
+        let status = os::status(&file)?;
+        Ok((stat_of(status), Attributes::of_file(&file, &status)?))
+    }
+
+    pub(crate) fn apply_to_directory(
+        &self,
+        path: &RelPath,
+        mode: u32,
+        wanted: &Wanted,
+    ) -> io::Result<BTreeSet<Omitted>> {
+        let open = || self.open_at(path, OFlags::RDONLY | OFlags::DIRECTORY);
+        let directory = match open() {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                self.set_mode(path, 0o700).and_then(|()| open())
+            }
+            opened => opened,
+        };
+        wanted.apply(&directory?.into(), mode)
+    }
+
+    pub(crate) fn apply_to_symlink(&self, path: &RelPath, wanted: &Wanted) -> io::Result<BTreeSet<Omitted>> {
+        let (directory, name) = self.open_parent(path)?;
+        let status = os::status_at(&directory, name)?;
+        if status.kind != FileType::Symlink {
+            return Err(io::Error::other("it was replaced meanwhile"));
+        }
+        Ok(wanted.set_owner(&Attributes::of_status(&status), |user, group| {
+            os::set_link_owner(&directory, name, user, group)
+        }))
+    }
+
+    /// Gives the file `path` the further name `new` in `other`.
+    pub(crate) fn link(&self, path: &RelPath, other: &Self, new: &RelPath) -> io::Result<()> {
+        let ((old_parent, old), (new_parent, new)) = (self.open_parent(path)?, other.open_parent(new)?);
+        Ok(fs::linkat(old_parent, old, new_parent, new, AtFlags::empty())?)
+    }
+}

@@ -1,0 +1,115 @@
+//! The commands that only read the other directory: `restore`, `ls`, `runs` and `verify`.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use super::Partner;
+use crate::merge::{Entry, RelPath};
+use crate::peer::backup::runs::Run;
+use crate::peer::error::Error;
+use crate::peer::paths::Name;
+use crate::peer::status::Amount;
+use crate::peer::with::error::PartnerError;
+use crate::peer::with::messages::{LONG_TIMEOUT, Query, QueryError, receive_list, receive_within, send};
+use crate::peer::with::restore::{self, Outcome, Restore, RestoreOptions, Selection};
+use crate::peer::with::side::{self, Mismatch, Sides};
+use netbelt_base::ssh::Ssh;
+
+/// The result of `verify` in the other directory.
+pub struct Verified {
+    pub differences: Vec<(RelPath, String)>,
+    pub amount: Amount,
+    pub is_damaged: bool,
+    pub is_backup: bool,
+}
+
+impl Partner {
+    /// Copies versions from the other directory.
+    pub async fn restore(
+        &mut self,
+        selections: &[Selection],
+        mut options: RestoreOptions,
+        report: impl FnMut(&RelPath, Outcome),
+    ) -> Result<(), PartnerError> {
+        let (mut ssh, sides) = self.greet().await?;
+        let [ours, theirs] = sides.located();
+        side::check_apart(ours, theirs)?;
+        self.check_prepared(&sides)?;
+        // The owner of a backup can change its files and its lists.
+        options.allows_privileges |= self.target.host.is_none() && is_roots(Path::new(&sides.there.path));
+        let restore = Restore {
+            root: &self.dir,
+            mode: sides.there.source_mode.or(sides.there.mode),
+            is_backup: sides.there.is_backup() && !selections.iter().any(|selection| selection.reverted),
+            asks_for_attributes: sides.there.sends_reports,
+            options,
+            progress: self.terms.progress.clone(),
+        };
+        let done = restore.run(&mut ssh, selections, report).await;
+        self.finish(ssh, done).await
+    }
+
+    /// Returns the versions that a restore would use.
+    pub async fn list(&mut self, selection: &Selection) -> Result<Vec<(RelPath, Entry)>, PartnerError> {
+        let (mut ssh, sides) = self.greet().await?;
+        self.check_prepared(&sides)?;
+        let versions = restore::list(&mut ssh, selection).await;
+        self.finish(ssh, versions).await
+    }
+
+    /// Returns the runs of the backup, each with true if all its versions are still there.
+    pub async fn runs(&mut self) -> Result<Vec<(Run, bool)>, PartnerError> {
+        let (mut ssh, sides) = self.greet_for_report().await?;
+        if !sides.there.is_backup() {
+            return Err(Error::Rejected(format!("{} is no backup, so it has no runs", self.target)).into());
+        }
+        let runs = async {
+            send(&mut ssh.input, &Query::Runs).await?;
+            Ok(receive_list(&mut ssh.output.0).await?)
+        };
+        let runs = runs.await;
+        self.finish(ssh, runs).await
+    }
+
+    pub async fn verify(&mut self) -> Result<Verified, PartnerError> {
+        let (mut ssh, sides) = self.greet_for_report().await?;
+        let verified = async {
+            send(&mut ssh.input, &Query::Verify { reports_progress: self.settings.reports_progress }).await?;
+            let differences = receive_list(&mut ssh.output.0).await?.into_iter().map(|(Name(path), what)| (path, what));
+            let (amount, is_damaged) = receive_within(LONG_TIMEOUT, &mut ssh.output.0).await?;
+            Ok(Verified { differences: differences.collect(), amount, is_damaged, is_backup: sides.there.is_backup() })
+        };
+        let verified = verified.await;
+        self.finish(ssh, verified).await
+    }
+
+    async fn greet_for_report(&mut self) -> Result<(Ssh, Sides), PartnerError> {
+        let (ssh, sides) = self.greet().await?;
+        self.check_prepared(&sides)?;
+        match self.login.as_ref().filter(|_| !sides.there.sends_reports) {
+            Some(login) => Err(login.other_version("version 0.7.0, which lacks this command".to_owned()).into()),
+            None => Ok((ssh, sides)),
+        }
+    }
+
+    fn check_prepared(&self, sides: &Sides) -> Result<(), Mismatch> {
+        let why = "it has no .sync, so the path is wrong or its disk is not mounted".to_owned();
+        sides.there.id().map(drop).ok_or_else(|| Mismatch::Unusable {
+            place: self.target.to_string(),
+            why,
+            is_here: false,
+        })
+    }
+
+    async fn finish<T>(&mut self, ssh: Ssh, result: Result<T, QueryError>) -> Result<T, PartnerError> {
+        let (ssh, answer) = self.answered(ssh, result).await?;
+        ssh.close().await;
+        Ok(answer)
+    }
+}
+
+/// Returns true if only root can change the backup.
+fn is_roots(backup: &Path) -> bool {
+    let is_closed = |found: std::fs::Metadata| found.is_dir() && found.uid() == 0 && found.mode() & 0o022 == 0;
+    backup.metadata().is_ok_and(is_closed) && backup.join(".sync").symlink_metadata().is_ok_and(is_closed)
+}

@@ -1,0 +1,26 @@
+//! The agent reports the work that it has left in lines of its stderr.
+
+use std::io::Write;
+use std::time::{Duration, Instant};
+
+use crate::peer::status::Amount;
+
+const PREFIX: &str = "left: ";
+const INTERVAL: Duration = Duration::from_millis(100);
+
+/// Returns a function that prints its argument, at a limited rate.
+pub(super) fn reporter() -> impl FnMut(Amount) {
+    let (mut last, mut is_idle) = (None::<Instant>, true);
+    move |left| {
+        let was_idle = std::mem::replace(&mut is_idle, left.files == 0);
+        if was_idle != is_idle || !is_idle && last.is_none_or(|at| at.elapsed() >= INTERVAL) {
+            last = Some(Instant::now());
+            let line = format!("{PREFIX}{}\n", serde_json::to_string(&left).expect("an amount is JSON"));
+            let _ = std::io::stderr().write_all(line.as_bytes()); // the caller may have ended
+        }
+    }
+}
+
+pub(super) fn parse(line: &str) -> Option<Amount> {
+    serde_json::from_str(line.strip_prefix(PREFIX)?).ok()
+}

@@ -1,0 +1,171 @@
+//! `restore --with`: copies versions out of the other directory. No engine runs, so that directory learns nothing of the damage here, and
+//! this one need not be prepared.
+//!
+//! `listing` gets the versions, `owners` translates their ids, and `plan` compares them with the disk. `writer` receives the contents, and
+//! `placing` and `second_writer` put them into their directories.
+
+mod listing;
+mod owners;
+mod placing;
+mod plan;
+mod second_writer;
+mod writer;
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::Path;
+
+use super::messages::{QueryError, in_thread, receive_list, send_list};
+use super::side;
+use crate::folder::attributes::{Omitted, Wanted};
+use crate::folder::{Disk, FileSystem, IgnoreRules, is_absent};
+use crate::merge::{Entry, RelPath};
+use crate::peer::add_rules::pinned;
+use crate::peer::backup::link::Link;
+use crate::peer::error::cannot;
+use crate::peer::past::size_of;
+use crate::peer::status::Progress;
+use listing::Listing;
+use netbelt_base::ssh::Ssh;
+pub use owners::Owners;
+use plan::{Job, Version};
+
+const OUTDATED: &str = "its last version has never arrived in the other directory, so an earlier one was used";
+
+#[derive(Clone)]
+pub struct Selection {
+    pub path: RelPath,
+    pub at: Option<String>,
+    /// Selects the local changes that a mirror has reverted.
+    pub reverted: bool,
+}
+
+#[derive(Clone, Copy, Default)]
+pub struct RestoreOptions {
+    pub is_dry: bool,
+    /// Without it, a name that has another id here is an error.
+    pub owners: Option<Owners>,
+    pub allows_privileges: bool,
+}
+
+pub enum Outcome {
+    /// `kept` is the new name of a replaced version that the other directory lacks.
+    Restored {
+        kept: Option<RelPath>,
+        omitted: BTreeSet<Omitted>,
+    },
+    /// Of the top directory, which has no version.
+    Omitted(BTreeSet<Omitted>),
+    Failed(String),
+}
+
+pub(super) struct Restore<'a> {
+    pub(super) root: &'a Path,
+    /// The permissions for `root` if the selected run has none.
+    pub(super) mode: Option<u32>,
+    pub(super) is_backup: bool,
+    /// False for an agent of 0.7.0.
+    pub(super) asks_for_attributes: bool,
+    pub(super) options: RestoreOptions,
+    pub(super) progress: Option<Progress>,
+}
+
+/// Returns the versions that a restore of `selection` would use, without the directories above them.
+pub(super) async fn list(ssh: &mut Ssh, selection: &Selection) -> Result<Vec<(RelPath, Entry)>, QueryError> {
+    let mut versions = Listing::request(ssh, selection, false).await?.versions;
+    listing::end_query(ssh).await?;
+    versions.retain(|(path, _)| !selection.path.is_below(path));
+    Ok(versions)
+}
+
+impl Restore<'_> {
+    /// Writes the selected versions. Reports each path that differed.
+    pub(super) async fn run(
+        self,
+        ssh: &mut Ssh,
+        selections: &[Selection],
+        mut report: impl FnMut(&RelPath, Outcome),
+    ) -> Result<(), QueryError> {
+        let Self { root, options, .. } = self;
+        let (mut versions, mut outdated) = (Vec::new(), BTreeSet::new());
+        let (mut mode, mut top, mut lacks_attributes) = (self.mode, None, false);
+        // The last query stays open, because it can fetch any content.
+        for (number, selection) in selections.iter().enumerate() {
+            if number > 0 {
+                listing::end_query(ssh).await?;
+            }
+            let mut listing = Listing::request(ssh, selection, self.asks_for_attributes).await?;
+            outdated.extend(listing.outdated.drain(..));
+            lacks_attributes |= listing.list.is_none();
+            mode = listing.list.as_ref().and_then(|list| list.mode).or(mode);
+            top = listing.add_to(&mut versions, &selection.path, options)?.or(top);
+        }
+        if lacks_attributes && self.is_backup {
+            tracing::warn!(
+                "owners, ACLs, extended attributes and hard links are not restored: that needs a backup without sync-peer 0.7.0"
+            );
+        }
+        if selections.len() > 1 {
+            // A path that is selected comes before the same path as a mere parent.
+            versions.sort_by(|a: &Version, b| a.path.cmp(&b.path).then(a.is_parent.cmp(&b.is_parent)));
+            versions.dedup_by(|later, first| later.path == first.path);
+        }
+
+        let is_empty = side::is_empty(root);
+        if !options.is_dry {
+            side::create(root, mode.map(|_| 0o700))?;
+        }
+        let disk = match Disk::open(root) {
+            Err(error) if options.is_dry && is_absent(&error) => None,
+            disk => Some(disk.map_err(cannot("open", root))?),
+        };
+        let uses_git =
+            |link: &Link| pinned(&link.home).is_ok_and(|lines| lines.iter().any(|it| it == IgnoreRules::INCLUDE_GIT));
+        let uses_git = Link::of(root).iter().any(uses_git);
+        let named = BTreeSet::from_iter(selections.iter().map(|selection| selection.path.clone()));
+        let (jobs, disk) = in_thread(move || Ok((plan::plan(disk.as_ref(), &named, versions, uses_git), disk))).await?;
+        match disk.filter(|_| !options.is_dry) {
+            None => {
+                listing::end_query(ssh).await?;
+                jobs.iter()
+                    .for_each(|job| report(&job.path, Outcome::Restored { kept: None, omitted: BTreeSet::new() }));
+            }
+            Some(disk) => {
+                if let Some(mode) = mode.filter(|_| is_empty) {
+                    report(&RelPath::root(), Outcome::Omitted(restore_top(&disk, mode, top.as_ref())));
+                }
+                self.write(ssh, &disk, &jobs, &mut report).await?;
+            }
+        }
+        outdated.iter().for_each(|path| report(path, Outcome::Failed(OUTDATED.to_owned())));
+        Ok(())
+    }
+
+    async fn write(
+        self,
+        ssh: &mut Ssh,
+        disk: &Disk,
+        jobs: &[Job],
+        report: impl FnMut(&RelPath, Outcome),
+    ) -> Result<(), QueryError> {
+        let (to, from) = (&mut ssh.input, &mut ssh.output.0);
+        send_list(to, jobs.iter().filter_map(Job::replaced)).await?;
+        let are_kept: Vec<bool> = receive_list(from).await?;
+        let kept = jobs.iter().filter_map(Job::replaced).zip(are_kept).filter(|it| it.1).map(|it| it.0).collect();
+        let needed = jobs.iter().filter(|job| job.needs_content());
+        send_list(to, needed.map(|job| (job.entry.content(), size_of(&job.entry)))).await?;
+        let mut writer = writer::Writer::new(disk, jobs, kept, self.progress, report);
+        writer.run(from).await?;
+        Ok(writer.flush().map_err(cannot("flush", self.root))?)
+    }
+}
+
+/// A disk without modes, or the directory of another user, must not stop the restore.
+fn restore_top(disk: &Disk, mode: u32, wanted: Option<&Wanted>) -> BTreeSet<Omitted> {
+    let root = RelPath::root();
+    let applied: io::Result<_> = match wanted {
+        Some(wanted) => disk.apply_to_directory(&root, mode, wanted),
+        None => disk.set_mode(&root, mode).map(|()| BTreeSet::new()),
+    };
+    applied.unwrap_or_else(|_| wanted.map(|_| Omitted::Owner).into_iter().collect())
+}

@@ -1,0 +1,72 @@
+//! Finds the ids for the stored users and groups on this machine.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use rustix::process::{getegid, getgroups};
+
+use crate::folder::attributes::{Attributes, Id, NO_ID, is_root};
+use crate::peer::backup::attributes::List;
+use crate::peer::error::Error;
+
+/// What identifies a user or a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Owners {
+    Ids,
+    Names,
+}
+
+/// Returns the table of `list` with the ids of this machine.
+pub(super) fn translate(list: &List, choice: Option<Owners>) -> Result<Vec<Arc<Attributes>>, Error> {
+    let in_acls: BTreeSet<_> = list.table().iter().flat_map(Attributes::ids_in_acls).collect();
+    let groups = getgroups().unwrap_or_default().into_iter().chain([getegid()]).map(|group| Id::Group(group.as_raw()));
+    let own_groups: BTreeSet<_> = groups.collect();
+    let mut ids = BTreeMap::new();
+    for (id, name) in list.names.iter().filter(|_| choice != Some(Owners::Ids)) {
+        let (kind, number) = (if matches!(id, Id::User(_)) { "user" } else { "group" }, id.number());
+        let (here, conflict) = match (id.named(name), id.name()) {
+            (Some(here), _) if here != *id => {
+                (Some(here), format!("the {kind} {name} had the id {number}, and has {} here", here.number()))
+            }
+            (None, Some(other)) => {
+                (None, format!("the {kind} {name} had the id {number}, which belongs to {other} here"))
+            }
+            (Some(_), _) | (None, None) => continue,
+        };
+        // Other users than root give no file away, and set only their own groups.
+        let matters = is_root() || in_acls.contains(id) || here.iter().chain([id]).any(|id| own_groups.contains(id));
+        if matters && choice.is_none() {
+            return Err(Error::OtherIds(conflict));
+        }
+        ids.insert(*id, here.map_or(NO_ID, Id::number));
+    }
+    let translate = |id: Id| ids.get(&id).copied().unwrap_or(id.number());
+    Ok(list.table().iter().map(|attributes| Arc::new(attributes.with_ids(translate))).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::folder::attributes::Blob;
+
+    /// Returns the id that an ACL's user gets here, if it had `id` and `name` on the source.
+    fn translated(id: u32, name: &str, choice: Option<Owners>) -> Result<u32, String> {
+        let acl = [&[2, 0, 0, 0, 2, 0, 4, 0][..], &id.to_le_bytes()].concat();
+        let extended = [(Blob(b"system.posix_acl_access".into()), Blob(acl))].into();
+        let (names, table) = ([(Id::User(id), name)], [Attributes { extended, ..Attributes::default() }]);
+        let list =
+            serde_json::from_value(serde_json::json!({ "names": names, "table": table, "from": [], "links": [] }));
+        let table = translate(&list.unwrap(), choice).map_err(|error| error.to_string())?;
+        Ok(table[0].ids_in_acls().first().unwrap().number())
+    }
+
+    #[test]
+    fn name_or_id_with_another_meaning_needs_a_choice() {
+        let all = |id, name| [None, Some(Owners::Names), Some(Owners::Ids)].map(|choice| translated(id, name, choice));
+        assert_eq!(all(0, "root"), [Ok(0), Ok(0), Ok(0)]);
+        assert_eq!(all(4_242_424, "no such user"), [const { Ok(4_242_424) }; 3]);
+        assert_eq!(all(70, "root"), [Err("the user root had the id 70, and has 0 here".into()), Ok(0), Ok(70)]);
+        let taken = "the user no such user had the id 0, which belongs to root here";
+        assert_eq!(all(0, "no such user"), [Err(taken.into()), Ok(NO_ID), Ok(0)]);
+    }
+}

@@ -1,0 +1,179 @@
+//! Tests of the owners, special bits, ACLs, extended attributes and hard links in a backup.
+
+use std::os::unix::fs::MetadataExt;
+
+use rustix::fs::{XattrFlags, getxattr, setxattr};
+
+use super::sudo::{AS_OWNER, site_of_other_user};
+use super::*;
+
+const ACCESS: &str = "system.posix_acl_access";
+const DEFAULT: &str = "system.posix_acl_default";
+
+/// Returns the ACL `user::rwx,user:4242:BITS,group::r-x,mask::r-x,other::r-x`.
+fn acl(bits: u8) -> Vec<u8> {
+    let entry = |tag: u8, bits: u8, id: u32| [&[tag, 0, bits, 0][..], &id.to_le_bytes()].concat();
+    let unnamed = |tag, bits| entry(tag, bits, u32::MAX);
+    [vec![2, 0, 0, 0], unnamed(1, 7), entry(2, bits, 4242), unnamed(4, 5), unnamed(0x10, 5), unnamed(0x20, 5)].concat()
+}
+
+impl Site {
+    /// Returns `None` if a file in a temporary directory cannot have this extended attribute.
+    fn with_attribute(name: &str) -> Option<Self> {
+        let site = Self::new();
+        if name == ACCESS && !netbelt_os::has_linux_calls() {
+            skip("Linux (ACLs)");
+            return None;
+        }
+        if setxattr(site.path("host"), name, &acl(5), XattrFlags::empty()).is_err() {
+            skip("a temporary directory with extended attributes");
+            return None;
+        }
+        Some(site)
+    }
+
+    fn set(&self, path: &str, name: &str, value: &[u8]) {
+        setxattr(self.path(path), name, value, XattrFlags::empty()).unwrap();
+    }
+
+    fn get(&self, path: &str, name: &str) -> Option<Vec<u8>> {
+        let mut value = [0; 100];
+        getxattr(self.path(path), name, &mut value[..]).ok().map(|len| value[..len].to_vec())
+    }
+
+    /// Returns `USER:GROUP/MODE` for each of the `paths` in `dir`.
+    fn rights(&self, dir: &str, paths: &str) -> String {
+        let of = |path| self.path(dir).join(path).symlink_metadata().unwrap();
+        let text = |found: fs::Metadata| format!("{}:{}/{:o}", found.uid(), found.gid(), found.mode() & 0o7777);
+        Vec::from_iter(paths.split(' ').map(of).map(text)).join(" ")
+    }
+
+    fn inode(&self, path: &str) -> u64 {
+        self.path(path).metadata().unwrap().ino()
+    }
+}
+
+#[test]
+fn change_of_only_attributes_is_a_change() {
+    let Some(site) = Site::with_attribute("user.note") else { return };
+    site.shell("mkdir -p docs/d; echo 1 | tee docs/a docs/gone");
+    ["docs", "docs/d", "docs/a", "docs/gone"].iter().for_each(|path| site.set(path, "user.note", b"old"));
+    site.back_up("");
+    let first = site.runs("b", 0).remove(0);
+    site.shell("rm docs/gone");
+    // Each change follows a run that has left both sides at rest.
+    for (number, path) in ["d", ".", "a"].into_iter().enumerate() {
+        site.back_up("");
+        site.set(&format!("docs/{path}"), "user.note", b"new");
+        site.back_up("");
+        site.run(&format!("restore {number} . --with b")).expect(0);
+        assert_eq!(site.get(&format!("{number}/{path}"), "user.note").unwrap(), b"new", "{path}");
+    }
+    assert_eq!(site.shell("ls b/.sync | grep -c attributes-"), "4");
+    assert_eq!(site.get("b/a", "user.note"), None);
+
+    site.set("2/a", "user.surplus", b"");
+    assert_eq!(site.run(&format!("restore 2 a d --with b --at {first}")).expect(0).stdout, "a\nd\n");
+    site.run("restore 2 gone --with b").expect(0);
+    assert_eq!(["2/a", "2/d", "2/gone"].map(|path| site.get(path, "user.note").unwrap()), [b"old"; 3]);
+    assert_eq!(site.get("2/a", "user.surplus"), None);
+}
+
+#[test]
+fn running_backup_records_a_change_of_only_attributes() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/drop; echo 1 >docs/a");
+    let _process = site.start("run docs --with b --send-only");
+    let is_sticky = |wanted| {
+        eventually("a run with the change", || {
+            let result = site.run("restore out . --with b");
+            let found = site.path("out/drop").metadata().map(|found| found.mode() & 0o1000 != 0);
+            if !result.stderr.contains("WARN") && found.is_ok_and(|found| found == wanted) {
+                Ok(())
+            } else {
+                Err(result.stderr)
+            }
+        });
+    };
+    is_sticky(false);
+    site.shell("chmod +t docs/drop");
+    is_sticky(true);
+}
+
+#[test]
+fn restored_file_has_its_own_acl_and_no_inherited_one() {
+    let Some(site) = Site::with_attribute(ACCESS) else { return };
+    site.shell("mkdir -p docs/d out; : >out/other; echo 1 | tee docs/d/plain docs/d/denied docs/plain; chmod 640 docs/plain docs/d/plain");
+    site.set("docs/d/denied", ACCESS, &acl(0));
+    ["docs/d", "out"].iter().for_each(|path| site.set(path, DEFAULT, &acl(5)));
+    site.back_up("");
+    site.run("restore out . --with b").expect(0);
+    for path in ["plain", "d", "d/plain", "d/denied"] {
+        let of = |dir| (site.rights(dir, path), [ACCESS, DEFAULT].map(|name| site.get(&format!("{dir}/{path}"), name)));
+        assert_eq!(of("out"), of("docs"), "{path}");
+    }
+    assert_eq!(site.run("restore out . --with b").expect(0).stdout, "");
+}
+
+#[test]
+fn hard_links_are_restored_among_the_files_of_one_restore() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/d; echo 1 | tee docs/a docs/twin; touch -r docs/a docs/twin; ln docs/a docs/d/b; ln docs/a docs/z");
+    site.back_up("");
+    let linked = || ["out/d/b", "out/z", "out/twin"].map(|path| site.inode(path) == site.inode("out/a"));
+    site.run("restore out . --with b").expect(0);
+    assert_eq!(linked(), [true, true, false]);
+    assert_eq!(site.run("restore out . --with b").expect(0).stdout, "");
+
+    site.shell("ln out/a outside; rm out/z");
+    site.run("restore out . --with b").expect(0);
+    assert_eq!((linked(), site.files("out")), ([true, true, false], "a d/b twin z".to_owned()));
+    assert_eq!(site.path("outside").metadata().unwrap().nlink(), 1);
+}
+
+#[test]
+fn damaged_list_is_found_and_replaced_by_the_next_run() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo 1 >docs/a; chmod 640 docs/a");
+    (0..2).for_each(|_| drop(site.back_up("")));
+    site.shell("for list in b/.sync/attributes-*; do printf x 1<>$list; done");
+    assert!(site.run("verify b").expect(1).stdout.contains("the attributes of the run of"));
+    let code = i32::from(rustix::process::geteuid().is_root());
+    site.run("restore out . --with b").expect(code).expect_stderr(&["left out the owner and the attributes"]);
+    assert!(site.rights("out", "a").ends_with("/600"));
+    site.back_up("");
+    site.run("verify b").expect(0);
+}
+
+#[test]
+fn root_restores_owners_and_only_trusted_privileges() {
+    let Some(site) = site_of_other_user() else { return };
+    site.shell(
+        "mkdir -m 2770 docs/team; ln -s a docs/link; chown -h 4242:4343 docs/team docs/link docs/a; chmod 6755 docs/a",
+    );
+    site.shell("mkdir -m 700 host/b; chown 0 .");
+    site.run("once docs --with host:b --send-only").expect(0);
+    let rights = |dir| site.rights(dir, ". team link a");
+    for line in ["local . --with host/b", "allowed . --with host:b --allow-setuid"] {
+        site.run(&format!("restore {line}")).expect(0);
+    }
+    assert_eq!(["local", "allowed"].map(rights), [rights("docs"), rights("docs")]);
+
+    site.shell("chown 65534 host/b");
+    for (dir, with) in [("remote", "host:b"), ("foreign", "host/b")] {
+        let result =
+            site.run(&format!("restore {dir} . --with {with} --json")).expect(1).expect_stderr(&["--allow-setuid"]);
+        assert!(result.stdout.contains(r#""left_out":["privileges"]"#), "{result:?}");
+        assert_eq!(site.rights(dir, "team a"), "4242:4343/2770 4242:4343/755");
+    }
+}
+
+#[test]
+fn ordinary_user_restores_no_right_for_another_group() {
+    let Some(site) = site_of_other_user() else { return };
+    site.shell("chgrp 4343 docs/a docs/gone; chmod 640 docs/a; chown 4242 docs/gone; chmod 6775 docs/gone");
+    site.shell(&format!("{AS_OWNER} ./sync-peer once docs --with b --send-only"));
+    let log = site.shell(&format!("{AS_OWNER} ./sync-peer restore out . --with b --allow-setuid 2>&1"));
+    assert!(log.contains("left out the group and its rights of a and 1 more path"), "{log}");
+    assert_eq!(site.rights("out", "a gone"), "65534:65534/600 65534:65534/755");
+}

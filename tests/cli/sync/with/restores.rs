@@ -1,0 +1,80 @@
+//! Tests of the options of `restore`, and of the commands that read another directory.
+
+use std::os::unix::fs::MetadataExt;
+
+use super::*;
+
+fn site_with_backup() -> Site {
+    let site = Site::new();
+    site.shell("mkdir -m 750 docs; mkdir docs/d; echo 1 | tee docs/a docs/b docs/d/c docs/d/e");
+    site.run("once docs --with host:b --send-only").expect(0);
+    site
+}
+
+#[test]
+fn dry_run_lists_the_several_paths_that_a_restore_writes() {
+    let site = site_with_backup();
+    let line = "restore out d/c a d --with host:b";
+    let planned = site.run(&format!("{line} --dry-run")).expect(0).stdout;
+    assert!(site.run(&format!("{line} -n --json")).expect(0).stdout.contains(r#""dry_run":true"#));
+    site.run("restore out a missing --with host:b").expect(1);
+    assert!(!site.path("out").exists());
+    assert_eq!([planned, site.run(line).expect(0).stdout], ["a\nd\nd/c\nd/e\n"; 2]);
+    assert_eq!(site.files("out"), "a d/c d/e");
+}
+
+#[test]
+fn synchronised_directory_restores_several_paths_after_a_dry_run() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo 1 | tee docs/a docs/b docs/c");
+    let once = || site.run("once docs --with peer --copies always").expect(0);
+    once();
+    site.shell("rm docs/a docs/b");
+    once();
+    assert_eq!(site.run("restore docs a b --dry-run").expect(0).stdout, "a\nb\n");
+    assert_eq!(site.files("docs"), "c");
+    assert_eq!(site.run("restore docs a b").expect(0).stdout, "a\nb\n");
+    assert_eq!(site.files("docs"), "a b c");
+}
+
+#[test]
+fn only_an_empty_directory_gets_the_mode_of_the_source() {
+    let site = site_with_backup();
+    site.shell("mkdir -m 755 empty used; : >used/other");
+    let mode = |dir: &str| {
+        site.run(&format!("restore {dir} a --with host:b")).expect(0);
+        site.path(dir).metadata().unwrap().mode() & 0o777
+    };
+    assert_eq!(["empty", "used"].map(mode), [0o750, 0o755]);
+}
+
+#[test]
+fn restore_leaves_the_temporary_file_of_a_running_one_alone() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo 1 >docs/a; head -c 1000000 /dev/urandom >docs/video");
+    site.run("once docs --with host:b --send-only").expect(0);
+    site.set_ssh(&format!("({SSH}) | {{ dd bs=1 count=50000 2>/dev/null; cat >/dev/null; }}"));
+    let mut first = Process::start(site.command(&["restore", "out", "video", "--with", "host:b"]));
+    let names = || fs::read_dir(site.path("out")).map_or(0, Iterator::count);
+    eventually("a temporary file", || if names() == 1 { Ok(()) } else { Err(names()) });
+    site.run("restore out a --with host/b").expect(0);
+    assert_eq!(names(), 2);
+    first.kill();
+    site.run("restore out video --with host/b").expect(0);
+    assert_eq!(site.shell("diff -r docs out"), "");
+}
+
+#[test]
+fn runs_ls_and_verify_read_a_remote_backup() {
+    let site = site_with_backup();
+    for command in ["runs", "ls", "verify"] {
+        let [remote, local] =
+            ["--with host:b", "host/b"].map(|place| site.run(&format!("{command} {place} --json")).expect(0).stdout);
+        assert!(remote == local && !local.is_empty(), "{remote} {local}");
+    }
+    assert_eq!(site.run("ls . d --with host:b").expect(0).stdout, site.run("ls host/b d").expect(0).stdout);
+    site.shell("printf x 1<>host/b/a");
+    assert!(site.run("verify --with host:b").expect(1).stdout.starts_with("a: "));
+    site.run("runs --with host:none").expect(5).expect_stderr(&["not mounted"]);
+    site.run("runs").expect(2);
+}
