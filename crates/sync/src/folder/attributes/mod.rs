@@ -8,8 +8,8 @@ mod apply;
 mod readings;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::io;
+use std::os::fd::AsFd;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
@@ -93,7 +93,7 @@ impl Attributes {
         Self { user: status.user, group: status.group, special: status.mode & 0o7000, extended: BTreeMap::new() }
     }
 
-    pub(super) fn of_file(file: &File, status: &Status) -> io::Result<Self> {
+    pub(super) fn of_file(file: &impl AsFd, status: &Status) -> io::Result<Self> {
         let names = match read_sized(flistxattr_query(file), |buffer| flistxattr(file, buffer)) {
             Err(error) if [Errno::NOTSUP, Errno::OPNOTSUPP, Errno::NOSYS].contains(&error) => Vec::new(),
             names => names?,

@@ -64,6 +64,10 @@ impl Readings {
             u64::from(before.is_none_or(|it| it.ctime != key.ctime || !Arc::ptr_eq(&it.attributes, &attributes)));
     }
 
+    pub(crate) fn has(&self, key: FileKey) -> bool {
+        self.by_file.contains_key(&key.file())
+    }
+
     /// Returns the last reading of the file, which may be of another state.
     pub(crate) fn get(&mut self, key: FileKey) -> Option<Reading> {
         let reading = self.by_file.get_mut(&key.file())?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
+use std::os::fd::AsFd;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use netbelt_os::folder::{self as os, Status};
@@ -16,7 +17,7 @@ use crate::merge::RelPath;
 const TO_READ: OFlags = OFlags::RDONLY.union(OFlags::NONBLOCK).union(OFlags::NOCTTY);
 
 impl Disk {
-    /// From now on, adds each file that is opened to `readings`.
+    /// From now on, adds each file or directory that is opened to `readings`.
     pub(crate) fn read_attributes_into(&self, readings: Readings) {
         self.readings.get_or_init(|| Mutex::new(readings));
     }
@@ -25,12 +26,28 @@ impl Disk {
         Some(self.readings.get()?.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    pub(super) fn on_open(&self, path: &RelPath, file: &File, status: Status) {
+    pub(super) fn on_open(&self, path: &RelPath, file: &impl AsFd, status: Status) {
         if let Some(mut readings) = self.readings().filter(|_| !path.is_private())
             && let Ok(attributes) = Attributes::of_file(file, &status)
         {
-            readings.insert(FileKey::of(&stat_of(status)), attributes, status.links > 1);
+            readings.insert(
+                FileKey::of(&stat_of(status)),
+                attributes,
+                status.kind == FileType::RegularFile && status.links > 1,
+            );
         }
+    }
+
+    /// Notes the owner of a link, and of a directory that may vanish before it is opened.
+    pub(super) fn on_status(&self, status: Status) -> Stat {
+        let stat = stat_of(status);
+        if matches!(status.kind, FileType::Symlink | FileType::Directory)
+            && let Some(mut readings) = self.readings()
+            && (status.kind == FileType::Symlink || !readings.has(FileKey::of(&stat)))
+        {
+            readings.insert(FileKey::of(&stat), Attributes::of_status(&status), false);
+        }
+        stat
     }
 
     /// A symbolic link has only an owner and a group.

@@ -282,10 +282,13 @@ impl FileSystem for Disk {
         }
         self.spelling.forget_names_in(directory);
         let opened = self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY)?;
+        if self.readings.get().is_some() {
+            self.on_open(directory, &opened, os::status(&opened)?);
+        }
         let (mut all, mut failed) = (Vec::<(Box<[u8]>, Stat)>::new(), Vec::new());
         os::for_each_entry(&opened, |name, kind| {
             match os::status_at(&opened, name) {
-                Ok(status) => all.push((name.to_bytes().into(), stat_of(status))),
+                Ok(status) => all.push((name.to_bytes().into(), self.on_status(status))),
                 Err(Errno::NOENT) => {} // the entry was removed during the listing
                 Err(error) => {
                     os::status_at(&opened, c".")?; // a directory that cannot be searched fails as a whole
@@ -313,7 +316,7 @@ impl FileSystem for Disk {
 
     fn stat(&self, path: &RelPath) -> io::Result<Stat> {
         let (directory, name) = self.open_parent(path)?;
-        Ok(stat_of(os::status_at(directory, name)?))
+        Ok(self.on_status(os::status_at(directory, name)?))
     }
 
     fn has_spelling(&self, path: &RelPath) -> io::Result<bool> {

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{Builder, ListId};
-use crate::folder::Disk;
 use crate::folder::attributes::{Attributes, FileKey, Id, Readings};
+use crate::folder::{Disk, Kind};
 use crate::merge::{Entry, RelPath};
 use crate::peer::home::{self, Home, read_json, write_json};
 use crate::sync::{Engine, Walk};
@@ -81,7 +81,7 @@ fn find(disk: &Disk, readings: &mut Readings, path: &RelPath, entry: &Entry, ori
             _ if is_directory => Some(term_of_directory(path, stat.mode, &attributes)),
             origin => origin.filter(|key| key.ctime == now.ctime).map(|key| key.term()),
         };
-        readings.insert(now, attributes, !is_directory && stat.links > 1);
+        readings.insert(now, attributes, stat.kind == Kind::File && stat.links > 1);
         key = Some(now);
     }
     let reading = readings.get(key?)?;
