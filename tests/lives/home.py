@@ -1,7 +1,9 @@
 """Nightly backups of a home in which real programs work: home.py SEED BINARIES [PREVIOUS]. It needs the empty directory of runner.py.
 
 After each run that exits with 0, the restore has each untouched file, and no path that was absent throughout. Each program that was at rest
-finds exactly its state. The programs leave no ignored files.
+finds exactly its state. If all were at rest, rsync finds no difference. The programs leave no ignored files.
+
+The seed chooses a setting: root, root over ssh, or an ordinary user.
 """
 
 import difflib
@@ -17,6 +19,7 @@ from contextlib import closing
 from pathlib import Path
 
 import programs
+import setting
 import shell
 from processes import TIMEOUT, run
 from programs import Program
@@ -36,10 +39,21 @@ def keep_working(program: Program, interval: float, stop: threading.Event, witne
         program.work()
 
 
+def differences(below: str) -> list[str]:
+    options = ["-naHAXi", "-OJ", "--no-D", "--checksum", "--delete"]
+    return [f"rsync: {line}" for line in run("rsync", *options, f"{HOME / below}/", RESTORED / below).splitlines()]
+
+
 class Life:
-    def __init__(self, seed: int, binaries: str) -> None:
+    def __init__(self, seed: int, binaries: str, is_upgrade: bool) -> None:
         self.random = random.Random(seed)
-        self.sync_peer = Path(binaries, "sync-peer")
+        # An ordinary user may have no access to the directories above the binaries.
+        Path("bin").mkdir()
+        run("mount", "--bind", binaries, "bin")
+        self.sync_peer = Path("bin/sync-peer").absolute()
+        enter = setting.as_root if is_upgrade else setting.ALL[seed % len(setting.ALL)]
+        print(f"{STEP_MARK}{enter.__name__}")
+        self.way = enter(self.sync_peer)
         for directory in ("app", "photos"):
             (HOME / directory).mkdir(parents=True)
         self.programs = [kind(HOME, self.random.random()) for kind in programs.ALL]
@@ -55,7 +69,7 @@ class Life:
 
     def back_up(self, sync_peer: Path, busy: list[Program], witness: Witness) -> subprocess.CompletedProcess[str]:
         rate = self.random.choice([[], ["--rate", "300KiB"], ["--rate", "1MiB"]])
-        command = [str(sync_peer), "once", "home", "--with", "backup", "--send-only", "--quiet", *rate]
+        command = [str(sync_peer), "once", "home", *self.way, "--send-only", "--quiet", *rate]
         print(*command)
         stop = threading.Event()
         with ThreadPoolExecutor(len(self.programs)) as pool:
@@ -71,7 +85,7 @@ class Life:
 
     def restore(self, *options: str) -> Tree:
         shutil.rmtree(RESTORED, ignore_errors=True)
-        run(self.sync_peer, "restore", RESTORED, ".", "--with", "backup", *options)
+        run(self.sync_peer, "restore", RESTORED, ".", *self.way, "--allow-setuid", *options)
         return tree(RESTORED)
 
     def spend_night(self, number: int, previous: Path | None) -> None:
@@ -80,13 +94,14 @@ class Life:
         shell.comment(f"night {number}, at work: {' '.join(type(program).__name__ for program in busy)}")
         for program in resting:
             program.rest()
-        states = {program: program.read(HOME) for program in resting}
+        # The earlier release keeps no owners.
+        states = {program: program.read(HOME) for program in resting if not (previous and isinstance(program, programs.Service))}
         with closing(Witness(HOME)) as witness:
             # Within a tick of the kernel's clock, a write keeps the ctime. sync-peer also waits for files of the last two seconds.
             time.sleep(self.random.choice([0.05, 2.5]))
             done = self.back_up(previous or self.sync_peer, busy, witness)
             print(f"{STEP_MARK}{'busy' if busy else 'quiet'}_exit_{done.returncode}")
-            record = json.loads(run(self.sync_peer, "runs", "backup", "--json").splitlines()[-1])
+            record = json.loads(run(self.sync_peer, "runs", *self.way, "--json").splitlines()[-1])
             assert record["complete"] == (done.returncode == 0), f"the run is recorded as {record}"
             if done.returncode == 1 and busy:
                 return
@@ -94,6 +109,11 @@ class Life:
             assert number == 1 or previous or not done.stderr, "the backup was not silent"
             self.kept[record["time"]] = self.restore()
             faults = witness.judge(self.kept[record["time"]])
+            faults = [fault for fault in faults if not (previous and fault.startswith("service"))]
+        if not previous and not busy:
+            faults += differences(".")
+        elif not previous and any(isinstance(program, programs.Service) for program in resting):
+            faults += differences("service")
         for program, state in states.items():
             if lines := list(difflib.unified_diff(state.splitlines(), program.read(RESTORED).splitlines(), n=0))[3:]:
                 faults += [f"{type(program).__name__} was at rest, but finds another state:", *lines[:10]]
@@ -103,14 +123,14 @@ class Life:
         for number in range(1, NIGHTS + 1):
             self.spend_day(number)
             self.spend_night(number, Path(previous, "sync-peer") if previous and number <= PREVIOUS_NIGHTS else None)
-        run(self.sync_peer, "verify", "backup")
+        run(self.sync_peer, "verify", *self.way)
         for began, files in self.kept.items():
             assert self.restore("--at", began) == files, f"the run of {began} has changed"
 
 
 def main(seed: str, binaries: str, previous: str | None = None) -> int:
     try:
-        Life(int(seed), binaries).live(previous)
+        Life(int(seed), binaries, previous is not None).live(previous)
     except AssertionError as error:
         shell.comment(f"FAILED: {error}")
         return 1

@@ -157,4 +157,41 @@ class Logs(Program):
         return run("sh", "-c", 'for log in app.log*; do echo "$log" $(gzip -cdf "$log" | cut -d " " -f 1); done', cwd=home / "app")
 
 
-ALL: list[type[Program]] = [WalDatabase, JournalDatabase, Repository, Maildir, Spool, Logs]
+class Service(Program):
+    """Has files of several users, and often changes only their attributes. An ordinary user changes only the group."""
+
+    def work(self) -> None:
+        top = self.home / "service"
+        directory = top / self.random.choice(["data", "data/shared", "drop"])
+        directory.mkdir(parents=True, exist_ok=True)
+        file = directory / str(self.random.randrange(4))
+        if not file.exists() or self.random.randrange(3) == 0:
+            file.write_text(self.text(self.random.choice([10, 100_000])))
+        for path in self.random.choices([file, file, directory, top], k=3):
+            self.change(path)
+        link = top / f"link-{self.random.randrange(3)}"
+        link.unlink(missing_ok=True)
+        link.hardlink_to(file)
+
+    def change(self, path: Path) -> None:
+        is_root, is_directory = os.getuid() == 0, path.is_dir()
+        match self.random.randrange(5):
+            case 0 if is_root:
+                os.chown(path, self.random.choice([0, 70, 4242]), self.random.choice([0, 70, 4343]))
+            case 0:
+                os.chown(path, -1, self.random.choice([os.getgid(), *os.getgroups()]))
+            case 1:
+                path.chmod(self.random.choice([0o700, 0o2770, 0o1777] if is_directory else [0o600, 0o640, 0o4755, 0o2750]))
+            case 2:
+                os.setxattr(path, f"user.{self.random.randrange(3)}", self.random.randbytes(20))
+            case 3:
+                kind = self.random.choice(["", "d:"] if is_directory else [""])
+                run("setfacl", "-m", f"{kind}{self.random.choice('ug')}:4444:{self.random.choice(['r', '-', 'rwx'])}", path)
+            case _:
+                run("setfacl", "-b", path)
+
+    def read(self, home: Path) -> str:
+        return run("sh", "-c", "find . | sort | xargs getfacl -n", cwd=home / "service")
+
+
+ALL: list[type[Program]] = [WalDatabase, JournalDatabase, Repository, Maildir, Spool, Logs, Service]

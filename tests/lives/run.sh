@@ -6,7 +6,7 @@ PATH=$PATH:/usr/sbin:/sbin
 
 skip() { echo "SKIPPED lives: needs $1" >&2 && exit; }
 case " $* " in
-*' --home '*) programs='sqlite3 git logrotate gzip' ;;
+*' --home '*) programs='sqlite3 git logrotate gzip rsync setfacl sshd' ;;
 *) programs='openssl faketime' ;;
 esac
 for program in python3 $programs; do
