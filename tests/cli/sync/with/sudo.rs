@@ -100,3 +100,27 @@ fn linked_private_directory_is_refused_before_a_write() {
     site.run("once docs --with b --send-only").expect(5).expect_stderr(&["belongs to another program"]);
     assert_eq!(site.shell("ls victim; cat victim/key"), "key precious");
 }
+
+#[test]
+fn backup_is_closed_to_other_users_once() {
+    let site = Site::new();
+    let mode = || site.path("b").metadata().unwrap().mode() & 0o777;
+    site.shell("mkdir -m 755 docs b; echo 1 >docs/a");
+    assert_eq!((site.back_up(""), mode()), (String::new(), 0o700));
+    site.shell("chmod 750 b; echo 2 >docs/a");
+    assert_eq!((site.back_up(""), mode()), (String::new(), 0o750));
+    // An earlier release leaves no mark.
+    site.shell("rm b/.sync/closed");
+    assert!(site.back_up("").contains("is now closed to other users"));
+    assert_eq!((site.back_up(""), mode()), (String::new(), 0o700));
+}
+
+#[test]
+fn backup_that_cannot_be_closed_says_so() {
+    let Some(site) = site_of_other_user() else { return };
+    site.shell(&format!("mkdir -m 777 b c; {AS_OWNER} ./sync-peer init b"));
+    assert!(site.back_up("").contains("would lock out the owner"));
+    let warnings = site.shell(&format!("{AS_OWNER} ./sync-peer once docs --with c --send-only -q 2>&1"));
+    assert!(warnings.contains("cannot close the backup's directory to other users"), "{warnings}");
+    assert_eq!(site.shell("stat -c %a b c"), "777 777");
+}

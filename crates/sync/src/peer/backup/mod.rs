@@ -3,6 +3,7 @@
 //! - `link` keeps the log, the index and the lock of each link outside the source. That state is only a cache.
 //! - `identity`, `limits` and `runs` are what the backup itself stores. `omissions` are part of a run.
 //! - `recorder` runs beside both engines, and turns the end of a run into its record.
+//! - `privacy` closes the backup to other users.
 //! - `origin` finds the right state for a command that names a source, and `kept` checks the versions of the runs.
 
 pub(super) mod identity;
@@ -11,5 +12,6 @@ pub mod limits;
 pub mod link;
 pub mod omissions;
 pub mod origin;
+mod privacy;
 pub(super) mod recorder;
 pub mod runs;
