@@ -87,13 +87,13 @@ pub(super) fn status(origin: &Origin) -> Result<(Vec<Value>, String), Failure> {
     {
         let (stored, in_force) =
             (Limits::stored(own).map_err(of_sync)?, Limits::default().in_force(own).map_err(of_sync)?);
-        let (keep, max_size) = (stored.keep.map(|_| in_force.age), stored.max_size.map(|_| in_force.bytes));
+        let (keep, max_size) = (stored.keep.map(|_| in_force.age), Limits::max_size_of(in_force.bytes));
         let unknown = || "not stored yet".to_owned();
         let age = keep.map_or_else(unknown, |age| match age.as_secs() {
             seconds @ 1.. if seconds % 86_400 == 0 => format!("{}d", seconds / 86_400),
             _ => format!("{age:?}"),
         });
-        let size = max_size.map_or_else(unknown, |bytes| BinaryBytes(bytes).to_string());
+        let size = max_size.map_or_else(|| "not set".to_owned(), |bytes| BinaryBytes(bytes).to_string());
         lines.push(format!("is a backup: --keep {age}, --max-size {size}"));
         let mut object = describe(own, &mut lines)?;
         (object["keep_seconds"], object["max_size_bytes"]) = (keep.map(|age| age.as_secs()).into(), max_size.into());

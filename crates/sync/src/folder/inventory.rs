@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::Range;
 
 use super::file_system::{FileSystem, is_absent};
 use super::manifest::content_of;
-use super::store::{CHUNKS, FILES, MANIFESTS, Store, contents_in, directories, item_path, remove};
+use super::store::{CHUNKS, FILES, MANIFESTS, Store, contents_in, directories, item_path, refresh, remove};
 use crate::merge::{ContentId, RelPath, WallTime};
 
 /// A list of all files in the store of old versions. It is built one directory at a time, so that other work can run in between.
@@ -51,6 +52,16 @@ impl Inventory {
 
     pub(crate) fn paths_since(&self, since: WallTime) -> impl Iterator<Item = RelPath> {
         self.items.iter().filter(move |item| item.since >= since).map(|item| item_path(item.kind, item.content))
+    }
+
+    /// Resets the age of the items from these times, and keeps their order. Skips those of other users.
+    pub(crate) fn renew(mut self, disk: &impl FileSystem, times: &Range<WallTime>) -> io::Result<()> {
+        self.items.retain(|item| times.contains(&item.since));
+        self.items.sort_unstable();
+        self.items.iter().try_for_each(|item| match refresh(disk, &item_path(item.kind, item.content)) {
+            Err(error) if is_absent(&error) || error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+            refreshed => refreshed,
+        })
     }
 
     pub(crate) fn without(mut self, items: &BTreeSet<Item>) -> Self {

@@ -13,7 +13,9 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::backup::limits::{REMOVED_FOR_SPACE, WARNING_INTERVAL};
 use super::backup::recorder::{Recorder, Reply};
+use super::calendar::Calendar;
 use super::clock::wall_time;
 use super::error::Error;
 use super::heap::Heap;
@@ -196,6 +198,11 @@ pub(super) fn run(
     engine.set_unwatched(BTreeSet::from([RelPath::root()]));
     let (mut has_watcher, mut has_met_peer) = (false, false);
     engine.keep_old_versions(config.keep);
+    // The link of a backup has no old versions.
+    let disk = (!home.is_link()).then(|| home.disk()).transpose().map_err(io::Error::other)?;
+    let mut calendar = disk.map(|disk| Calendar::open(disk, clock(epoch)));
+    calendar.iter().for_each(|calendar| engine.trust_clock_until(calendar.trusted()));
+    let mut warn_of_removals_at = epoch;
     recorder.iter().for_each(|recorder| recorder.on_start(engine));
     engine.keep_copies(config.copies);
     engine.allow_deletes(config.yes_delete.unwrap_or(0));
@@ -208,6 +215,7 @@ pub(super) fn run(
     let (mut rescan_at, mut clean_at, mut status_at) =
         (epoch + RESCAN_INTERVAL, epoch + FIRST_CLEAN_DELAY, epoch + STATUS_INTERVAL);
     loop {
+        calendar.iter_mut().for_each(|calendar| calendar.on_clock(clock(epoch)));
         let mut wait = match engine.work(clock(epoch))? {
             Work::More => Some(Duration::ZERO),
             Work::Until(time) => time.map(|time| time.since(clock(epoch).now)),
@@ -220,7 +228,10 @@ pub(super) fn run(
             wait = Some(Duration::ZERO);
         }
         if Instant::now() >= clean_at {
-            engine.clean(config.keep, false);
+            calendar.iter_mut().for_each(|calendar| engine.trust_clock_until(calendar.end_day()));
+            // The recorder of a backup notes its runs itself.
+            calendar.iter().filter(|_| recorder.is_none()).for_each(Calendar::end_run);
+            engine.clean_expired();
             clean_at += DAY;
             wait = Some(Duration::ZERO);
         }
@@ -274,6 +285,8 @@ pub(super) fn run(
                 wait = Some(Duration::ZERO);
             }
             recorder.warnings.drain(..).for_each(|text| on_event(&Event::Warning(&text)));
+        } else if is_idle && Instant::now() >= warn_of_removals_at && warn_of_removals(engine, &mut on_event) {
+            warn_of_removals_at = Instant::now() + WARNING_INTERVAL;
         }
         pending_requests.retain_mut(|request| !request.try_respond(engine, now.as_ref(), is_idle));
         if !config.verifies_peers && !pending_requests.iter().any(PendingRequest::waits_for_peers) {
@@ -400,6 +413,9 @@ pub(super) fn run(
                     if let Some(recorder) = &mut recorder {
                         recorder.on_stop(engine, &now);
                         recorder.warnings.drain(..).for_each(|text| on_event(&Event::Warning(&text)));
+                    } else {
+                        warn_of_removals(engine, &mut on_event);
+                        calendar.iter().filter(|_| has_met_peer).for_each(Calendar::end_run);
                     }
                     on_status(now);
                     netbelt_heap::trim(); // the last compaction must not add to the peak of a transfer
@@ -412,6 +428,15 @@ pub(super) fn run(
             }
         }
     }
+}
+
+/// Returns true if a shortage of space has removed old versions.
+fn warn_of_removals(engine: &mut Engine<Disk>, mut on_event: impl FnMut(&Event<'_>)) -> bool {
+    let bytes = engine.take_early_removals();
+    if bytes > 0 {
+        on_event(&Event::Warning(&format!("{} {REMOVED_FOR_SPACE}", counted(bytes, "byte"))));
+    }
+    bytes > 0
 }
 
 /// `reported` has the result of the previous call.

@@ -6,6 +6,7 @@
 //! - `with` sets up and connects a peer through ssh.
 //! - `backup` has the state of a backup's link, its limits and its runs.
 //! - `at_rest` finds out without an engine that a backup is up to date.
+//! - `calendar` protects the old versions from a wrong clock.
 //! - `control` carries a `request` from another process, and returns the `status`.
 //! - `survey` describes a directory without changing it, and `compare` predicts the synchronisation of two.
 //! - `past`, `preview`, `trace` and `verify` read the log.
@@ -15,6 +16,7 @@ mod at_rest;
 pub mod backup;
 pub mod beacon;
 mod boot;
+mod calendar;
 mod clock;
 pub mod compare;
 pub mod connect;

@@ -32,11 +32,44 @@ const BY_HAND: &str = "once docs --with b --send-only -q";
 #[test]
 fn stored_age_holds_for_commands_without_the_option() {
     let site = Site::with_deleted_thesis("--keep 90d");
-    for (days, line, first_run) in [(40, BY_HAND, "complete"), (40, "gc b", "complete"), (91, BY_HAND, "expired")] {
+    for (days, line, first_run) in
+        [(40, BY_HAND, "complete"), (40, "gc b", "complete"), (91, BY_HAND, "complete"), (92, BY_HAND, "expired")]
+    {
         let Some(result) = site.run_later(days, line).filter(|_| can_remove_old_versions()) else { return };
         assert_eq!((&*result.stderr, &*site.runs("b", 1)[0]), ("", first_run), "{days}: {line}");
     }
     site.run("verify b").expect(0);
+}
+
+#[test]
+fn one_run_with_a_clock_ahead_removes_nothing_but_gc_does() {
+    let site = Site::with_deleted_thesis("");
+    site.shell("echo 3 >docs/a");
+    for (days, line, first_run) in [(400, BY_HAND, "complete"), (1, BY_HAND, "complete"), (400, "gc b", "expired")] {
+        let Some(result) = site.run_later(days, line).filter(|_| can_remove_old_versions()) else { return };
+        assert_eq!((&*result.stderr, &*site.runs("b", 1)[0]), ("", first_run), "{days}: {line}");
+    }
+}
+
+/// The old versions are sparse, so their removal does not end the shortage.
+#[test]
+fn default_size_applies_only_while_the_disk_is_short_of_space() {
+    for line in [BY_HAND, "once b --with docs -q"] {
+        let site = Site::new();
+        let Some(_disk) = Mount::tmpfs(&site.path("disk"), "40m").filter(|_| can_remove_old_versions()) else { return };
+        site.shell("mkdir docs disk/b; ln -s disk/b b; echo 1 >docs/a");
+        site.run(line).expect(0);
+        site.shell("for n in 1 2 3; do truncate -s 4G b/.sync/chunks/0/$(printf %064d $n); done");
+        let run = || (site.run(line).expect(0).stderr, site.shell("ls b/.sync/chunks/0 | wc -l"));
+        assert_eq!(run(), (String::new(), "3".to_owned()), "{line}");
+        site.shell("head -c 35000000 /dev/zero >disk/other");
+        let (warning, versions) = run();
+        assert!(
+            warning.contains("4294967296 bytes of old versions") && warning.contains("short of space"),
+            "{warning}"
+        );
+        assert_eq!([versions, run().1], ["2", "2"], "{line}");
+    }
 }
 
 #[test]

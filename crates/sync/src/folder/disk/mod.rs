@@ -575,6 +575,11 @@ impl FileSystem for Disk {
         let stat = fs::fstatvfs(self.base.as_ref().unwrap_or(&self.root))?;
         Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
     }
+
+    fn capacity(&self) -> io::Result<u64> {
+        let stat = fs::fstatvfs(self.base.as_ref().unwrap_or(&self.root))?;
+        Ok(stat.f_blocks.saturating_mul(stat.f_frsize))
+    }
 }
 
 fn open_root(path: &Path) -> io::Result<Arc<OwnedFd>> {

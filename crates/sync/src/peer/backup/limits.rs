@@ -13,9 +13,14 @@ use crate::peer::home::{Home, read_json, write_json};
 use crate::sync::Keep;
 
 const FILE: &str = "limits.json";
-pub const DEFAULT: Keep = Keep { age: Duration::from_secs(30 * 24 * 3600), bytes: 10 << 30 };
+pub const DEFAULT: Keep = Keep { age: Duration::from_secs(30 * 24 * 3600), bytes: Keep::DEFAULT_BYTES };
+/// Stands for a `--max-size` that names the default's number. Unlike a further field, this survives a run of an earlier release.
+const NAMED_DEFAULT: u64 = DEFAULT.bytes + 1;
 const DAY: Duration = Duration::from_secs(24 * 3600);
-const UNLIMITED: Keep = Keep { age: Duration::MAX, bytes: u64::MAX };
+/// Follows a number of bytes.
+pub(in crate::peer) const REMOVED_FOR_SPACE: &str = "of old versions were removed before the end of --keep, because the disk is short of space: free some, or set --max-size";
+/// Minimum interval between two warnings of `sync-peer run` about the same limit.
+pub(in crate::peer) const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The values of `--keep` and `--max-size`, as far as they are known.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,33 +31,44 @@ pub struct Limits {
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Stored {
+    /// Its size is that of a [`Keep`].
     limits: Limits,
-    /// 0.4.0 stored no limits. An unknown one removes nothing, until the default age has passed since this time.
+    /// 0.4.0 stored no limits. An unknown age removes nothing, until the default age has passed since this time.
     since: WallTime,
 }
 
 impl Limits {
     pub fn or(self, keep: Keep) -> Keep {
-        Keep { age: self.keep.unwrap_or(keep.age), bytes: self.max_size.unwrap_or(keep.bytes) }
+        Keep { age: self.keep.unwrap_or(keep.age), bytes: self.bytes().unwrap_or(keep.bytes) }
+    }
+
+    fn bytes(self) -> Option<u64> {
+        self.max_size.map(|bytes| if bytes == DEFAULT.bytes { NAMED_DEFAULT } else { bytes })
+    }
+
+    /// Returns the `--max-size` that leads to the [`Keep::bytes`] `bytes`, or `None` for the default.
+    pub fn max_size_of(bytes: u64) -> Option<u64> {
+        (bytes != DEFAULT.bytes).then_some(if bytes == NAMED_DEFAULT { DEFAULT.bytes } else { bytes })
     }
 
     pub fn stored(home: &Home) -> Result<Self, Error> {
-        Ok(read_json::<Stored>(&home.file(FILE))?.map(|stored| stored.limits).unwrap_or_default())
+        let limits = read_json::<Stored>(&home.file(FILE))?.map(|stored| stored.limits).unwrap_or_default();
+        Ok(Self { max_size: limits.max_size.and_then(Self::max_size_of), ..limits })
     }
 
     /// Returns the limits that apply to a backup in a run with these options.
     pub fn in_force(self, home: &Home) -> Result<Keep, Error> {
-        home.at_least_own(self.or(Self::stored(home)?.or(UNLIMITED)))
+        home.at_least_own(self.or(Self::stored(home)?.or(Keep { age: Duration::MAX, ..DEFAULT })))
     }
 
     /// Stores the options of a run. A limit of zero frees space once, and is not stored.
     pub(in crate::peer) fn store(self, home: &Home) -> Result<(), Error> {
         let before = read_json::<Stored>(&home.file(FILE))?;
         let Stored { limits, since } = before.unwrap_or(Stored { limits: Self::default(), since: wall_time() });
-        let default = (home.source()?.is_none() || since < ago(DEFAULT.age)).then_some(DEFAULT);
+        let default = (home.source()?.is_none() || since < ago(DEFAULT.age)).then_some(DEFAULT.age);
         let limits = Self {
-            keep: self.keep.filter(|age| !age.is_zero()).or(limits.keep).or(default.map(|keep| keep.age)),
-            max_size: self.max_size.filter(|bytes| *bytes > 0).or(limits.max_size).or(default.map(|keep| keep.bytes)),
+            keep: self.keep.filter(|age| !age.is_zero()).or(limits.keep).or(default),
+            max_size: self.bytes().filter(|bytes| *bytes > 0).or(limits.max_size),
         };
         let after = Stored { limits, since };
         if before == Some(after) { Ok(()) } else { write_json(&home.file(FILE), &after) }
@@ -90,28 +106,38 @@ impl Months {
     }
 }
 
-/// Returns a warning if the default of an unknown limit would remove versions.
+/// Returns a warning if the default of an unknown age would remove versions.
 pub(super) fn warning_of_defaults(home: &Home) -> Option<String> {
     let Stored { limits, since } = read_json(&home.file(FILE)).ok()??;
-    if limits.keep.and(limits.max_size).is_some() {
+    if limits.keep.is_some() {
         return None;
     }
     let inventory = Inventory::of(&home.disk().ok()?).ok()?;
     let is_old = |(stored, is_manifest): (WallTime, bool)| !is_manifest && stored < ago(DEFAULT.age);
-    let (option, default) = match limits {
-        Limits { keep: None, .. } if inventory.times().any(is_old) => ("--keep", "30d"),
-        Limits { max_size: None, .. } if inventory.bytes() > DEFAULT.bytes => ("--max-size", "10GiB"),
-        Limits { .. } => return None,
-    };
     let end = format_time(WallTime(since.0.saturating_add(DEFAULT.age.as_nanos() as i64)));
-    Some(format!(
-        "the backup has no stored {option}, and its versions beyond {default} expire after {end}: pass {option} once"
-    ))
+    let warning =
+        format!("the backup has no stored --keep, and its versions beyond 30d expire after {end}: pass --keep once");
+    inventory.times().any(is_old).then_some(warning)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn stored_size_is_the_default_unless_this_release_has_got_the_option() {
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::init(dir.path(), None, false).unwrap();
+        let limits = Limits { keep: Some(DEFAULT.age), max_size: Some(DEFAULT.bytes) };
+        write_json(&home.file(FILE), &Stored { limits, since: wall_time() }).unwrap();
+        for (options, named) in
+            [(Limits::default(), None), (limits, limits.max_size), (Limits::default(), limits.max_size)]
+        {
+            options.store(&home).unwrap();
+            assert_eq!(Limits::stored(&home).unwrap().max_size, named);
+            assert_eq!(options.in_force(&home).unwrap() == DEFAULT, named.is_none());
+        }
+    }
 
     #[test]
     fn months_object_only_to_shortening_a_day_or_more() {

@@ -17,6 +17,8 @@ pub(crate) struct Pressure {
     pub(crate) removed_for_room: u64,
     /// The spared versions, if they alone exceed the size limit.
     pub(crate) beyond_size: u64,
+    /// The same for the default limit.
+    pub(crate) beyond_space: u64,
     /// The spared versions, if their removal would make room for missing files.
     pub(crate) in_the_way: u64,
 }
