@@ -205,6 +205,7 @@ pub(super) fn run(
     let mut warn_of_removals_at = epoch;
     recorder.iter().for_each(|recorder| recorder.on_start(engine));
     engine.keep_copies(config.copies);
+    engine.review_git_indexes();
     engine.allow_deletes(config.yes_delete.unwrap_or(0));
     if !config.has_guard {
         engine.turn_guard_off();
@@ -232,6 +233,7 @@ pub(super) fn run(
             // The recorder of a backup notes its runs itself.
             calendar.iter().filter(|_| recorder.is_none()).for_each(Calendar::end_run);
             engine.clean_expired();
+            engine.review_git_indexes();
             clean_at += DAY;
             wait = Some(Duration::ZERO);
         }

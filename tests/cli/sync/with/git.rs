@@ -127,3 +127,26 @@ fn ignore_options_hold_on_both_sides_without_their_file() {
         assert!(!log.contains(".env") && !log.contains("a.o"), "{line}: {log}");
     }
 }
+
+#[test]
+fn status_on_the_server_undoes_no_commit() {
+    if !has(&["git"]) {
+        return;
+    }
+    for (options, version) in [("", 2), ("--object-format=sha256", 4)] {
+        let site = Site::new();
+        let commit = |script: &str| {
+            site.shell(&format!("cd app; {script}; git commit -qm work; git show --name-only --format="))
+        };
+        site.shell(&format!("git init -q --template= {options} app; git -C app config index.version {version}"));
+        commit("echo 1 | tee a >b; git add .");
+        site.once("app", "server").expect(0);
+        commit("echo 2 | tee a >new; git add .");
+        site.shell("git -C server status");
+        let result = site.once("app", "server").expect(0);
+        assert!(!result.stderr.contains("conflict"), "{result:?}");
+        assert_eq!(site.shell("git -C server status -s; git -C app status -s"), "");
+        site.once("app", "server").expect(0);
+        assert_eq!(commit("echo 2 >b; git add b"), "b", "{options}");
+    }
+}

@@ -441,6 +441,9 @@ impl Installer {
     pub(super) fn index_installed<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath, known: IndexEntry) {
         let bytes = if let Entry::File { size, .. } = known.on_disk.entry { size } else { 0 };
         self.available.extend(known.content().map(Available::Installed));
+        if let Some(content) = known.content() {
+            shared.note_git_index(path, content);
+        }
         if known.is_racy {
             shared.recheck(path.clone());
         }

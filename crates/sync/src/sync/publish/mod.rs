@@ -1,9 +1,10 @@
 //! Publishes local changes: appends them to the event log, flushes the log, and queues the events for the peers.
 //!
-//! - `permissions`, `attributes`, `modes` and `rule_merge` resolve the conflicts that need no user.
+//! - `permissions`, `attributes`, `modes`, `git_index` and `rule_merge` resolve the conflicts that need no user.
 //! - `source` makes a directory only send.
 
 pub(super) mod attributes;
+pub(super) mod git_index;
 pub(super) mod modes;
 pub(super) mod permissions;
 pub(super) mod rule_merge;
@@ -74,7 +75,10 @@ fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange
         None if tree.at(path).is_none() && !shared.recovery.is_base_unknown(path) => tree.heads(path), // supersede earlier deletions
         None => Vec::new(),
     };
-    let entry = with_new_permissions(shared, path, found);
+    let mut entry = with_new_permissions(shared, path, found);
+    if let Some(Entry::File { content, mtime, .. }) = &mut entry {
+        *mtime = shared.date_before_refresh(path, *content).unwrap_or(*mtime);
+    }
     Change { path: path.clone(), entry, replaces, moved_from: found.from.clone(), forgets: false }
 }
 

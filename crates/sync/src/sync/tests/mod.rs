@@ -5,6 +5,7 @@ mod bad_entries;
 mod busy;
 mod coverage;
 mod full_disk;
+mod git;
 mod ignoring;
 mod in_step;
 mod joining;
