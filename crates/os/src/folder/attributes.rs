@@ -39,6 +39,8 @@ pub fn copy_attributes(old: &File, new: &File) {
             let _ = fchown(new, None, group);
         }
     }
+    #[cfg(target_os = "linux")]
+    let _ = rustix::fs::fremovexattr(new, linux::ACCESS_ACL); // an inherited one must not open a file that had none
     let mut names = vec![0; MAX_XATTR_BYTES];
     let Ok(len) = flistxattr(old, &mut names[..]) else { return };
     let mut value = Vec::new();

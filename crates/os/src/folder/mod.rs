@@ -3,6 +3,7 @@
 //! - `entries`: open, list, describe and rename the entries of a directory, without following links.
 //! - `contents`: copy and flush files.
 //! - `attributes`: permissions, owners and extended attributes.
+//! - `heritage`: the group and the ACL that a new entry gets from its directory.
 //! - `owner`: gives what root creates to the owner of its directory.
 //! - `writers`: find the files that are open for writing.
 //! - [`DirectoryWatches`] on Linux, and [`TreeWatch`] elsewhere, report changes.
@@ -14,6 +15,7 @@ mod bell;
 mod contents;
 mod directory_watches;
 mod entries;
+mod heritage;
 #[cfg(target_os = "linux")]
 mod linux;
 #[cfg(target_os = "macos")]
@@ -36,6 +38,7 @@ pub use contents::{
 };
 pub use directory_watches::DirectoryWatches;
 pub use entries::{for_each_entry, has_unique_inode, open_below, rename, search_flags, short_path, status, status_at};
+pub use heritage::{create_unnamed, inherit, link_unnamed, make_directory};
 pub use owner::{Owner, give_new_file, give_new_socket, open_or_create};
 pub use tree_watch::{Extent, TreeWatch};
 pub use types::{Event, EventKind, Interest, Status};

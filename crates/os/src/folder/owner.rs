@@ -21,7 +21,7 @@ const DIRECTORY: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::
 #[derive(Clone, Copy, Debug)]
 pub struct Owner {
     pub user: Uid,
-    group: Gid,
+    pub(super) group: Gid,
 }
 
 impl Owner {
@@ -72,7 +72,7 @@ impl Owner {
     }
 }
 
-fn is_root() -> bool {
+pub(super) fn is_root() -> bool {
     static IS_ROOT: LazyLock<bool> = LazyLock::new(|| geteuid().is_root());
     *IS_ROOT
 }

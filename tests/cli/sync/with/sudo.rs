@@ -124,3 +124,24 @@ fn backup_that_cannot_be_closed_says_so() {
     assert!(warnings.contains("cannot close the backup's directory to other users"), "{warnings}");
     assert_eq!(site.shell("stat -c %a b c"), "777 777");
 }
+
+#[test]
+fn arriving_entries_get_the_group_of_a_setgid_directory() {
+    let as_member = AS_OWNER.replace("--clear-groups", "--groups=4321");
+    for (user, line) in [
+        ("", "docs --with b"),
+        (&*as_member, "b --with docs --receive-only --prefer there"),
+        (AS_OWNER, "docs --with b"),
+    ] {
+        let Some(site) = site_of_other_user().filter(|_| !netbelt_os::is_portable()) else { return };
+        let once = format!("chown -R 65534 docs; umask 022; {user} ./sync-peer once {line}");
+        site.shell(&format!("mkdir -m 775 docs/www; {once}; chgrp 4321 b/www; chmod g+s b/www"));
+        site.shell("mkdir -m 775 docs/www/new; echo 1 | tee docs/www/small docs/www/new/a; seq 99999 >docs/www/large");
+        site.shell(&format!("echo 3 >docs/other; {once}; echo 2 >docs/www/small; {once}; diff -r docs/www b/www"));
+        assert_eq!(
+            site.shell("find b/www ! -gid 4321; find b/other -gid 4321; stat -c %a b/www/new"),
+            "2775",
+            "{user}"
+        );
+    }
+}

@@ -5,7 +5,9 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 
-use rustix::fs::{AtFlags, Mode, OFlags, chmod, fgetxattr, ioctl_getflags, openat};
+use rustix::fs::{
+    AtFlags, CWD, Mode, OFlags, XattrFlags, chmod, fgetxattr, fremovexattr, fsetxattr, ioctl_getflags, linkat, openat,
+};
 use rustix::io::Errno;
 
 use super::entries::{path_of, status};
@@ -14,6 +16,9 @@ use crate::folder::types::Status;
 /// Name prefixes of the extended attributes that a new version of a file inherits. Other attributes, such as capabilities, must not be
 /// inherited.
 const INHERITED_PREFIXES: [&[u8]; 3] = [b"user.", b"system.posix_acl_access\0", b"security.selinux\0"];
+
+pub(crate) const ACCESS_ACL: &str = "system.posix_acl_access";
+const DEFAULT_ACL: &str = "system.posix_acl_default";
 
 pub(crate) fn is_inherited(name: &[u8]) -> bool {
     INHERITED_PREFIXES.iter().any(|kept| name.starts_with(kept))
@@ -31,6 +36,34 @@ pub(crate) fn set_mode(
         Err(Errno::NOENT) => Err(io::Error::other("cannot set permissions: /proc is not mounted")),
         done => Ok(done?),
     }
+}
+
+/// Replaces the ACLs of `new` with the default ACL of `directory`, which changes its permissions.
+pub(crate) fn inherit_acl(directory: &File, new: &File, is_directory: bool) -> io::Result<()> {
+    let mut acl = match fgetxattr(directory, DEFAULT_ACL, &mut [0_u8; 0][..]) {
+        Err(Errno::OPNOTSUPP) => return Ok(()),
+        Err(Errno::NODATA) => Vec::new(),
+        len => vec![0; len?],
+    };
+    if !acl.is_empty() {
+        let len = fgetxattr(directory, DEFAULT_ACL, &mut acl[..])?;
+        acl.truncate(len);
+    }
+    for name in [ACCESS_ACL].into_iter().chain(is_directory.then_some(DEFAULT_ACL)) {
+        match if acl.is_empty() { fremovexattr(new, name) } else { fsetxattr(new, name, &acl, XattrFlags::empty()) } {
+            Ok(()) | Err(Errno::NODATA) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn create_unnamed(directory: &File) -> io::Result<File> {
+    Ok(openat(directory, c".", OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC, Mode::RUSR | Mode::WUSR)?.into())
+}
+
+pub(crate) fn link_unnamed(file: &File, directory: &OwnedFd, name: &[u8]) -> io::Result<()> {
+    Ok(linkat(CWD, path_of(file), directory, name, AtFlags::SYMLINK_FOLLOW)?)
 }
 
 /// The attributes that a directory passes on to new directories in it.
@@ -62,7 +95,7 @@ impl Heritage {
             group: stat.gid(),
             is_setgid: stat.mode() & 0o2000 != 0,
             flags: ioctl_getflags(directory)?.bits() & !LAYOUT,
-            default_acl: attribute("system.posix_acl_default")?,
+            default_acl: attribute(DEFAULT_ACL)?,
             label: attribute("security.selinux")?,
         })
     }

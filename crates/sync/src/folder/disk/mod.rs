@@ -4,6 +4,7 @@
 //! `rename` and `unlink` have no such flag. They are therefore called with an open parent directory and a single file name.
 
 mod flusher;
+mod heritage;
 mod modes;
 mod spelling;
 mod trail;
@@ -461,6 +462,12 @@ impl FileSystem for Disk {
         Ok(fs::utimensat(directory, name, &times_of(mtime), AtFlags::SYMLINK_NOFOLLOW)?)
     }
 
+    fn inherit(&self, directory: &RelPath, new: &RelPath) {
+        if let Err(error) = heritage::inherit(self, directory, new) {
+            tracing::debug!("a new entry lacks the group or the ACL of {directory}: {error}");
+        }
+    }
+
     fn copy_unsynchronised(&self, old: &RelPath, new: &RelPath) {
         if let (Ok(old), Ok(new)) = (self.open(old), self.open(new)) {
             os::copy_attributes(&old, &new);
@@ -521,10 +528,10 @@ impl FileSystem for Disk {
     fn make_directory(&self, path: &RelPath, mode: u32) -> io::Result<()> {
         let (directory, name) = self.open_parent(path)?;
         self.spelling.check_parent(self, path);
-        fs::mkdirat(&directory, name, Mode::RWXU)?;
+        let has_mode = os::make_directory(&directory, name, mode)?;
         self.owner_of(path, true).inspect(|owner| owner.take_directory(&directory, name));
         self.spelling.record(self, None, Some(path));
-        self.set_mode(path, mode)
+        if has_mode { Ok(()) } else { self.set_mode(path, mode) }
     }
 
     fn make_symlink(&self, path: &RelPath, target: &[u8]) -> io::Result<()> {

@@ -138,6 +138,7 @@ impl Installer {
                 let temp = match entry {
                     Entry::File { .. } => {
                         let temp = self.staged[path].temp.clone();
+                        inherit(shared, path, &temp);
                         if let Some(Entry::File { .. }) = instead_of {
                             shared.disk.copy_unsynchronised(path, &temp);
                         }
@@ -154,6 +155,7 @@ impl Installer {
                     Entry::Directory { mode } => {
                         let temp = shared.new_temp();
                         shared.disk.make_directory(&temp, *mode)?;
+                        inherit(shared, path, &temp);
                         temp
                     }
                     Entry::Symlink { target } => {
@@ -567,6 +569,13 @@ impl Installer {
             return Err(io::ErrorKind::NotFound.into());
         }
         shared.disk.write_into(&parent, || act(&shared.disk))
+    }
+}
+
+/// The copies in a backup get no attributes, because its directory is closed.
+fn inherit<F: FileSystem>(shared: &Shared<F>, path: &RelPath, temp: &RelPath) {
+    if !shared.mirror.as_ref().is_some_and(|mirror| mirror.is_backup) {
+        shared.disk.inherit(&path.parent().unwrap_or_default(), temp);
     }
 }
 

@@ -1,0 +1,39 @@
+//! An arriving file is written in `.sync/tmp`, before its directory is certain, and a rename inherits nothing.
+
+use std::fs::File;
+use std::io;
+
+use netbelt_os::folder as os;
+use rustix::fs::OFlags;
+
+use super::Disk;
+use crate::folder::{FileSystem, Kind};
+use crate::merge::RelPath;
+
+pub(super) fn inherit(disk: &Disk, directory: &RelPath, new: &RelPath) -> io::Result<()> {
+    let open = |path| disk.open_at(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY).map(File::from);
+    let (parent, entry) = (open(directory)?, open(new)?);
+    match os::inherit(&parent, &entry, disk.owner_of(new, false)) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied && disk.stat_file(&entry)?.kind == Kind::File => {
+            replace_with_copy(disk, new, &entry, &disk.write_into(directory, || os::create_unnamed(&parent))?)
+        }
+        inherited => inherited,
+    }
+}
+
+/// Fills the unnamed file `copy` from `file`, and puts it at that file's `path`.
+fn replace_with_copy(disk: &Disk, path: &RelPath, file: &File, copy: &File) -> io::Result<()> {
+    let stat = disk.stat_file(file)?;
+    disk.set_len(copy, stat.size)?;
+    let mut at = 0;
+    while let Some(data) = disk.next_data(file, at)? {
+        at = data.end;
+        disk.copy(file, data.clone(), copy, data.start)?;
+    }
+    disk.set_attributes(copy, stat.mode, stat.mtime)?;
+    disk.sync(copy)?;
+    let named = path.with_suffix(b".new");
+    let (parent, name) = disk.open_parent(&named)?;
+    os::link_unnamed(copy, &parent, name)?;
+    disk.rename_over(&named, path)
+}
