@@ -56,7 +56,7 @@ pub(super) fn runs(dir: &Path, output: &Output) -> Result<(), Failure> {
     let json = |Row { run, with, is_kept }: &Row| {
         json!({
             "event": "run", "time": run.time, "source": run.source, "with": with, "files": run.files, "complete": run.is_complete,
-            "skipped": run.skipped, "kept": is_kept,
+            "skipped": run.skipped, "vanished": run.vanished.paths, "vanished_files": run.vanished.count, "kept": is_kept,
         })
     };
     output.results(rows, json, |Row { run, with, is_kept }| {
@@ -72,7 +72,7 @@ pub(super) fn runs(dir: &Path, output: &Output) -> Result<(), Failure> {
 }
 
 fn reasons(run: &Run) -> String {
-    run.skipped.iter().map(|reason| format!("; {reason}")).collect()
+    run.skipped.iter().chain(&run.vanished.text()).map(|reason| format!("; {reason}")).collect()
 }
 
 fn with(link: &Link) -> String {

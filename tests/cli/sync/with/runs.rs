@@ -282,3 +282,24 @@ fn once_ends_beside_a_writer_that_outruns_the_link() {
         site.shell(&format!("cmp {from}/earlier {to}/earlier"));
     }
 }
+
+#[test]
+fn run_names_a_file_that_vanishes_before_it_is_sent() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo 1 >docs/a; head -c 20000000 /dev/urandom >docs/log");
+    let line = "once docs --with b --send-only --quiet --rate 500KiB";
+    let mut process = Process::start(site.command(&Vec::from_iter(line.split(' '))));
+    eventually("the event of the file", || {
+        let log = fs::read_to_string(site.path("b/.sync/events.jsonl")).unwrap_or_default();
+        if log.contains(r#""log""#) { Ok(()) } else { Err(log) }
+    });
+    site.shell("rm docs/log");
+    let text = "1 file vanished before being sent: log";
+    process.err.line_with(text);
+    assert_eq!(process.wait_for_exit().code(), Some(0));
+    for dir in ["docs", "b"] {
+        let runs = site.run(&format!("runs {dir}")).expect(0).stdout;
+        assert!(runs.contains("complete") && runs.contains(text), "{runs}");
+    }
+    assert_eq!(site.run("runs b --json").json()["vanished"][0], "log");
+}

@@ -26,6 +26,7 @@ impl<F: FileSystem> Scanner<F> {
     /// Checks a path that does not exist on the disk.
     pub(super) fn check_missing(&mut self, shared: &mut Shared<F>, path: &RelPath, check: Check) {
         self.unlisted.remove(path);
+        shared.note_unread(path, check);
         if shared.rules.has_level(path) {
             shared.rules.touch_level(path.clone());
         }
