@@ -17,10 +17,11 @@ use super::owner::{Owner, is_root};
 const SETGID: u32 = 0o2000;
 
 /// Treats `new` like an entry that was created in `directory`, for `owner` if root works for one. Its permissions stay.
+/// `is_from_setgid` is true if `new` has got its group from another directory.
 ///
 /// # Errors
 /// `PermissionDenied` means that this user is not in the directory's group. [`create_unnamed`] then helps.
-pub fn inherit(directory: &File, new: &File, owner: Option<Owner>) -> io::Result<()> {
+pub fn inherit(directory: &File, new: &File, is_from_setgid: bool, owner: Option<Owner>) -> io::Result<()> {
     let (parent, before) = (directory.metadata()?, new.metadata()?);
     if !before.is_dir() && before.nlink() != 1 {
         return Err(io::ErrorKind::InvalidInput.into()); // the owner of its directory may have linked another user's file there
@@ -29,6 +30,7 @@ pub fn inherit(directory: &File, new: &File, owner: Option<Owner>) -> io::Result
     // On macOS, every directory passes its group on.
     let group = match owner {
         _ if setgid != 0 || !crate::IS_LINUX => Gid::from_raw(parent.gid()),
+        _ if !is_from_setgid => Gid::from_raw(before.gid()), // a server or a mount option may have chosen it
         Some(owner) => owner.group,
         None => getegid(),
     };

@@ -13,7 +13,8 @@ use crate::merge::RelPath;
 pub(super) fn inherit(disk: &Disk, directory: &RelPath, new: &RelPath) -> io::Result<()> {
     let open = |path| disk.open_at(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY).map(File::from);
     let (parent, entry) = (open(directory)?, open(new)?);
-    match os::inherit(&parent, &entry, disk.owner_of(new, false)) {
+    let is_from_setgid = disk.stat(&new.parent().unwrap_or_default())?.mode & 0o2000 != 0;
+    match os::inherit(&parent, &entry, is_from_setgid, disk.owner_of(new, false)) {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied && disk.stat_file(&entry)?.kind == Kind::File => {
             replace_with_copy(disk, new, &entry, &disk.write_into(directory, || os::create_unnamed(&parent))?)
         }
