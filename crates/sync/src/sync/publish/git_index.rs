@@ -56,8 +56,14 @@ impl<F: FileSystem> Shared<F> {
         self.mirror.is_none() && !self.is_source
     }
 
-    /// If `path` is an index of git with this content, notes and returns the digest of its entries.
-    pub(in crate::sync) fn note_git_index(&self, path: &RelPath, content: ContentId) -> Option<blake3::Hash> {
+    /// If `path` is an index of git with this content, notes the digest of its entries.
+    pub(in crate::sync) fn note_git_index(&self, path: &RelPath, content: ContentId) {
+        if let Some((_, digest)) = self.read_git_index(path).filter(|(found, _)| *found == content) {
+            self.add_note(content, digest);
+        }
+    }
+
+    fn read_git_index(&self, path: &RelPath) -> Option<(ContentId, blake3::Hash)> {
         if !is_index(path) || !self.is_two_way() {
             return None;
         }
@@ -66,19 +72,25 @@ impl<F: FileSystem> Shared<F> {
         let bytes = read_all(&self.disk, &file).ok()?;
         let mut hasher = Hasher::new(bytes.len() as u64);
         hasher.update(&bytes);
-        hasher.finish().filter(|manifest| manifest.content() == content)?;
-        let digest = digest(&bytes)?;
-        // Without a note, the next version counts as a real change, and a conflict is reported.
+        Some((hasher.finish()?.content(), digest(&bytes)?))
+    }
+
+    /// Without the note, the next version counts as a real change, and a conflict is reported.
+    fn add_note(&self, content: ContentId, digest: blake3::Hash) {
         let _ = self.disk.make_directory(&RelPath::private(NOTES), 0o700);
         let _ = self.disk.create(&note(content, digest));
-        Some(digest)
     }
 
     /// Returns the date of the previous version, if the new `content` of `path` is only a refresh of it.
     pub(super) fn date_before_refresh(&self, path: &RelPath, content: ContentId) -> Option<WallTime> {
-        let digest = self.note_git_index(path, content)?;
-        let known = self.index.get(path)?;
-        self.disk.stat(&note(known.content()?, digest)).ok()?;
+        let (found, digest) = self.read_git_index(path)?;
+        let known = self.index.get(path);
+        let known = known.filter(|it| it.content().is_some_and(|before| self.disk.stat(&note(before, digest)).is_ok()));
+        // If git has run again since the scan, and the entries are still the old ones, the version between does not count.
+        if found == content || known.is_some() {
+            self.add_note(content, digest);
+        }
+        let known = known?;
         let base = known.on_disk.base.iter().filter_map(|id| self.history.get(id));
         base.filter(|event| content_of(event) == known.content()).filter_map(|event| date_of(&event)).max()
     }
