@@ -34,6 +34,7 @@
 #   0.6.0/folder       folder   the first with the folder `member`
 #   0.6.0/KIND         KIND     15898108, for the others
 #   0.7.0/saved        saved    the first that saves etcd's format, and has the file `member/snap`
+#   0.8.0/closed       closed   the first whose backups are closed, date their last run, and name vanished files
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -844,6 +845,22 @@ marked() {
     sed -i "s|\"[^\"]*:$work|\"PLACE|" backup/.sync/peers.jsonl backup/.sync/runs.jsonl
     # The mark's name has the length of this file.
     mv backup/.sync/tmp/run-* "backup/.sync/tmp/run-$(wc -c <backup/.sync/runs.jsonl)"
+    zero_reserve backup
+    pack source backup
+}
+
+# A backup that was opened again, with an explicit size limit of the default's number, and a file that has vanished during its run.
+closed() {
+    mkdir source
+    echo first >source/note
+    head -c 9000000 /dev/urandom >source/large
+    sync-peer once source --with backup --send-only --keep 36500d --max-size 10GiB --rate 100KiB &
+    within 600 grep -qs large backup/.sync/events.jsonl
+    rm source/large
+    wait $!
+    rm -f backup/.sync/tmp/* backup/.sync/manifests/*/*
+    chmod 750 backup
+    sed -i "s|\"[^\"]*:$work|\"PLACE|" backup/.sync/peers.jsonl backup/.sync/runs.jsonl
     zero_reserve backup
     pack source backup
 }

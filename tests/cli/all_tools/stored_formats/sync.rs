@@ -180,6 +180,17 @@ fn sync_peer_keeps_mark_of_a_cut_run_and_identity_of_the_source() {
 }
 
 #[test]
+fn sync_peer_keeps_mode_explicit_size_and_vanished_files_of_a_backup() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    unpack("0.8.0/closed", dir);
+    succeed(dir, "gc backup");
+    assert_eq!(dir.join("backup").metadata().unwrap().permissions().mode() & 0o777, 0o750);
+    assert_eq!(json_lines(&succeed(dir, "status backup --json"))[0]["backups"][0]["max_size_bytes"], 10_u64 << 30);
+    assert_eq!(json_lines(&succeed(dir, "runs backup --json"))[0]["vanished"][0], "large");
+}
+
+#[test]
 fn sync_peer_restores_stand_ins_only_by_their_names() {
     let dir = tempfile::tempdir().unwrap();
     let dir = &dir.path().canonicalize().unwrap();

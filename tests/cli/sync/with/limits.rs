@@ -62,7 +62,7 @@ fn default_size_applies_only_while_the_disk_is_short_of_space() {
         site.shell("for n in 1 2 3; do truncate -s 4G b/.sync/chunks/0/$(printf %064d $n); done");
         let run = || (site.run(line).expect(0).stderr, site.shell("ls b/.sync/chunks/0 | wc -l"));
         assert_eq!(run(), (String::new(), "3".to_owned()), "{line}");
-        site.shell("head -c 35000000 /dev/zero >disk/other");
+        site.shell("head -c 37000000 /dev/zero >disk/other");
         let (warning, versions) = run();
         assert!(
             warning.contains("4294967296 bytes of old versions") && warning.contains("short of space"),
