@@ -40,15 +40,14 @@ pub(crate) fn set_mode(
 
 /// Replaces the ACLs of `new` with the default ACL of `directory`, which changes its permissions.
 pub(crate) fn inherit_acl(directory: &File, new: &File, is_directory: bool) -> io::Result<()> {
-    let mut acl = match fgetxattr(directory, DEFAULT_ACL, &mut [0_u8; 0][..]) {
+    let read = |mut acl: Vec<u8>| fgetxattr(directory, DEFAULT_ACL, &mut acl[..]).map(|len| acl[..len].to_vec());
+    // The kernel clears a buffer of this size for each call, and most ACLs are short.
+    let acl = match read(vec![0; 1024]) {
         Err(Errno::OPNOTSUPP) => return Ok(()),
         Err(Errno::NODATA) => Vec::new(),
-        len => vec![0; len?],
+        Err(Errno::RANGE) => read(vec![0; 64 * 1024])?,
+        acl => acl?,
     };
-    if !acl.is_empty() {
-        let len = fgetxattr(directory, DEFAULT_ACL, &mut acl[..])?;
-        acl.truncate(len);
-    }
     for name in [ACCESS_ACL].into_iter().chain(is_directory.then_some(DEFAULT_ACL)) {
         match if acl.is_empty() { fremovexattr(new, name) } else { fsetxattr(new, name, &acl, XattrFlags::empty()) } {
             Ok(()) | Err(Errno::NODATA) => {}

@@ -302,18 +302,17 @@ fn directory_that_was_used_is_not_followed_out_of_the_root() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
 fn new_file_gets_the_default_acl_of_its_directory_and_an_update_keeps_its_own() {
     const ACCESS: &str = "system.posix_acl_access";
     let fixture = Fixture::new();
     let disk = Disk::open(&fixture.root).unwrap();
     let set_default = |directory: &str, user: u32| {
-        // The owner, one user, the group, the mask and the others may all read.
+        // The owner, one user, the group, the mask and the others may all read and write.
         let entry = |tag: u8| [[tag, 0, 6, 0], if tag == 2 { user } else { u32::MAX }.to_le_bytes()].concat();
         let acl = [vec![2, 0, 0, 0], [1, 2, 4, 0x10, 0x20].map(entry).concat()].concat();
         fs::setxattr(fixture.root.join(directory), "system.posix_acl_default", &acl, fs::XattrFlags::empty())
     };
-    if set_default("a", 4321).and_then(|()| set_default(".sync/tmp", 1234)).is_err() {
+    if !netbelt_os::IS_LINUX || set_default("a", 4321).and_then(|()| set_default(".sync/tmp", 1234)).is_err() {
         return skip("ACLs");
     }
     let acl_of = |file: &File| {
