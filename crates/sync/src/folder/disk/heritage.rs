@@ -10,31 +10,35 @@ use super::Disk;
 use crate::folder::{FileSystem, Kind};
 use crate::merge::RelPath;
 
-pub(super) fn inherit(disk: &Disk, directory: &RelPath, new: &RelPath) -> io::Result<()> {
-    let open = |path| disk.open_at(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY).map(File::from);
-    let (parent, entry) = (open(directory)?, open(new)?);
-    let is_from_setgid = disk.stat(&new.parent().unwrap_or_default())?.mode & 0o2000 != 0;
-    match os::inherit(&parent, &entry, is_from_setgid, disk.owner_of(new, false)) {
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied && disk.stat_file(&entry)?.kind == Kind::File => {
-            replace_with_copy(disk, new, &entry, &disk.write_into(directory, || os::create_unnamed(&parent))?)
+impl Disk {
+    pub(super) fn take_heritage(&self, directory: &RelPath, new: &RelPath) -> io::Result<()> {
+        let open = |path| self.open_at(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY).map(File::from);
+        let (parent, entry) = (open(directory)?, open(new)?);
+        let is_from_setgid = self.stat(&new.parent().unwrap_or_default())?.mode & 0o2000 != 0;
+        match os::inherit(&parent, &entry, is_from_setgid, self.owner_of(new, false)) {
+            Err(error)
+                if error.kind() == io::ErrorKind::PermissionDenied && self.stat_file(&entry)?.kind == Kind::File =>
+            {
+                self.replace_with_copy(new, &entry, &self.write_into(directory, || os::create_unnamed(&parent))?)
+            }
+            inherited => inherited,
         }
-        inherited => inherited,
     }
-}
 
-/// Fills the unnamed file `copy` from `file`, and puts it at that file's `path`.
-fn replace_with_copy(disk: &Disk, path: &RelPath, file: &File, copy: &File) -> io::Result<()> {
-    let stat = disk.stat_file(file)?;
-    disk.set_len(copy, stat.size)?;
-    let mut at = 0;
-    while let Some(data) = disk.next_data(file, at)? {
-        at = data.end;
-        disk.copy(file, data.clone(), copy, data.start)?;
+    /// Fills the unnamed file `copy` from `file`, and puts it at that file's `path`.
+    fn replace_with_copy(&self, path: &RelPath, file: &File, copy: &File) -> io::Result<()> {
+        let stat = self.stat_file(file)?;
+        self.set_len(copy, stat.size)?;
+        let mut at = 0;
+        while let Some(data) = self.next_data(file, at)? {
+            at = data.end;
+            self.copy(file, data.clone(), copy, data.start)?;
+        }
+        self.set_attributes(copy, stat.mode, stat.mtime)?;
+        self.sync(copy)?;
+        let named = path.with_suffix(b".new");
+        let (parent, name) = self.open_parent(&named)?;
+        os::link_unnamed(copy, &parent, name)?;
+        self.rename_over(&named, path)
     }
-    disk.set_attributes(copy, stat.mode, stat.mtime)?;
-    disk.sync(copy)?;
-    let named = path.with_suffix(b".new");
-    let (parent, name) = disk.open_parent(&named)?;
-    os::link_unnamed(copy, &parent, name)?;
-    disk.rename_over(&named, path)
 }

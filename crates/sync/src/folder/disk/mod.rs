@@ -463,7 +463,7 @@ impl FileSystem for Disk {
     }
 
     fn inherit(&self, directory: &RelPath, new: &RelPath) {
-        if let Err(error) = heritage::inherit(self, directory, new) {
+        if let Err(error) = self.take_heritage(directory, new) {
             tracing::debug!("a new entry lacks the group or the ACL of {directory}: {error}");
         }
     }

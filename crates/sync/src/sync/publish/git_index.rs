@@ -22,7 +22,7 @@ const MAX_BYTES: u64 = 256 << 20;
 const CACHES: [&[u8]; 5] = [b"TREE", b"UNTR", b"FSMN", b"EOIE", b"IEOT"];
 
 /// Also covers the indexes of submodules and of further work trees.
-pub(in crate::sync) fn is_index(path: &RelPath) -> bool {
+fn is_index(path: &RelPath) -> bool {
     path.name() == b"index" && is_in_repository(path.as_bytes())
 }
 
@@ -54,6 +54,11 @@ impl<F: FileSystem> Engine<F> {
 impl<F: FileSystem> Shared<F> {
     const fn is_two_way(&self) -> bool {
         self.mirror.is_none() && !self.is_source
+    }
+
+    /// Call this for the paths of new events.
+    pub(in crate::sync) fn queue_git_indexes(&mut self, paths: &[RelPath]) {
+        self.changed_git_indexes.extend(paths.iter().filter(|path| is_index(path)).cloned());
     }
 
     /// If `path` is an index of git with this content, notes the digest of its entries.

@@ -2,34 +2,12 @@
 //!
 //! The source finds those that it could not read in time. Only the backup knows which published ones have never arrived.
 
-use std::collections::BTreeMap;
-
+use super::traces::Trace;
 use crate::folder::FileSystem;
-use crate::merge::{Batch, ContentId, Entry, RelPath};
+use crate::merge::{Batch, Entry, RelPath};
 use crate::sync::Engine;
 use crate::sync::shared::Shared;
 use crate::sync::todo::Check;
-
-/// Limits the memory beside a program that keeps making temporary files.
-const MAX_PATHS: usize = 100_000;
-
-/// The paths, each with what shows later that its file has only moved.
-#[derive(Default)]
-pub(in crate::sync) struct Vanished(BTreeMap<RelPath, Trace>);
-
-#[derive(Clone, Copy)]
-enum Trace {
-    Unread { inode: u64 },
-    Unsent { content: ContentId, size: u64 },
-}
-
-impl Vanished {
-    fn add(&mut self, path: &RelPath, trace: Trace) {
-        if self.0.len() < MAX_PATHS {
-            self.0.insert(path.clone(), trace);
-        }
-    }
-}
 
 impl<F: FileSystem> Shared<F> {
     /// Call this if `check` finds `path` missing.
@@ -62,7 +40,7 @@ impl<F: FileSystem> Shared<F> {
 impl<F: FileSystem> Engine<F> {
     /// Returns the files that have vanished since the last call, and have neither returned nor been found under another name.
     pub(crate) fn take_vanished(&mut self) -> Vec<RelPath> {
-        let Vanished(paths) = std::mem::take(&mut self.shared.vanished);
+        let paths = self.shared.vanished.take();
         let shared = &self.shared;
         let is_lost = |(path, trace): &(RelPath, Trace)| {
             let has_moved = match *trace {

@@ -1,11 +1,9 @@
-//! The state of a disk that is short of space or full, and the choice of the old versions that make room on it.
+//! The state of a full disk, and the choice of the old versions that make room on it.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use crate::folder::{FileSystem, Item, reserve};
 use crate::merge::RelPath;
-use crate::sync::Keep;
 use netbelt_protocols::protocol::Time;
 
 /// A clean-up frees this much more than is missing.
@@ -15,24 +13,6 @@ pub(super) const SPARE_INODES: u64 = 4;
 const RECORD_BYTES: u64 = 1024;
 /// The reserve has room for the records of this many paths.
 const COVERED_PATHS: usize = 256;
-
-impl Keep {
-    /// Stands for a missing `--max-size`, also in files and messages, where earlier releases have this value. Tests have small files.
-    pub const DEFAULT_BYTES: u64 = if cfg!(test) { 1 << 20 } else { 10 << 30 };
-
-    /// Returns the size to which old versions of `stored` bytes must shrink. By default, only as many go as end a shortage of space.
-    pub(crate) fn size_limit(self, disk: &impl FileSystem, stored: u64) -> io::Result<u64> {
-        if self.bytes != Self::DEFAULT_BYTES {
-            return Ok(self.bytes);
-        }
-        Ok(stored.saturating_sub(shortfall(disk)?).max(Self::DEFAULT_BYTES))
-    }
-}
-
-/// Returns the bytes that must be freed until the disk is not short of space.
-pub(super) fn shortfall(disk: &impl FileSystem) -> io::Result<u64> {
-    Ok((disk.capacity()? / 10).min(Keep::DEFAULT_BYTES).saturating_sub(disk.space()?))
-}
 
 /// Estimates the space that a file takes. Sizes come from peers, and are not trusted.
 pub(in crate::sync) fn in_blocks(size: u64) -> u64 {
