@@ -21,7 +21,7 @@ const DIRECTORY: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::
 #[derive(Clone, Copy, Debug)]
 pub struct Owner {
     pub user: Uid,
-    group: Gid,
+    pub(super) group: Gid,
 }
 
 /// Changes the owner of a symbolic link. On Linux, it fails if another user has put a file in the link's place.
@@ -87,7 +87,7 @@ impl Owner {
     }
 }
 
-fn is_root() -> bool {
+pub(super) fn is_root() -> bool {
     static IS_ROOT: LazyLock<bool> = LazyLock::new(|| geteuid().is_root());
     *IS_ROOT
 }

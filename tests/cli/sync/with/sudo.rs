@@ -100,3 +100,48 @@ fn linked_private_directory_is_refused_before_a_write() {
     site.run("once docs --with b --send-only").expect(5).expect_stderr(&["belongs to another program"]);
     assert_eq!(site.shell("ls victim; cat victim/key"), "key precious");
 }
+
+#[test]
+fn backup_is_closed_to_other_users_once() {
+    let site = Site::new();
+    let mode = || site.path("b").metadata().unwrap().mode() & 0o777;
+    site.shell("mkdir -m 755 docs b; echo 1 >docs/a");
+    assert_eq!((site.back_up(""), mode()), (String::new(), 0o700));
+    site.shell("chmod 750 b; echo 2 >docs/a");
+    assert_eq!((site.back_up(""), mode()), (String::new(), 0o750));
+    // An earlier release leaves no mark.
+    site.shell("rm b/.sync/closed");
+    assert!(site.back_up("").contains("is now closed to other users"));
+    assert_eq!((site.back_up(""), mode()), (String::new(), 0o700));
+}
+
+#[test]
+fn backup_that_cannot_be_closed_says_so() {
+    let Some(site) = site_of_other_user() else { return };
+    site.shell(&format!("mkdir -m 777 b c; {AS_OWNER} ./sync-peer init b"));
+    assert!(site.back_up("").contains("would lock out the owner"));
+    let warnings = site.shell(&format!("{AS_OWNER} ./sync-peer once docs --with c --send-only -q 2>&1"));
+    assert!(warnings.contains("cannot close the backup's directory to other users"), "{warnings}");
+    assert_eq!(site.shell("stat -c %a b c"), "777 777");
+}
+
+#[test]
+fn arriving_entries_get_the_group_of_a_setgid_directory() {
+    let as_member = AS_OWNER.replace("--clear-groups", "--groups=4321");
+    for (user, line) in [
+        ("", "docs --with b"),
+        (&*as_member, "b --with docs --receive-only --prefer there"),
+        (AS_OWNER, "docs --with b"),
+    ] {
+        let Some(site) = site_of_other_user().filter(|_| !netbelt_os::is_portable()) else { return };
+        let once = format!("chown -R 65534 docs; umask 022; {user} ./sync-peer once {line}");
+        site.shell(&format!("mkdir -m 775 docs/www; {once}; chgrp 4321 b/www; chmod g+s b/www"));
+        site.shell("mkdir -m 775 docs/www/new; echo 1 | tee docs/www/small docs/www/new/a; seq 99999 >docs/www/large");
+        site.shell(&format!("echo 3 >docs/other; {once}; echo 2 >docs/www/small; {once}; diff -r docs/www b/www"));
+        assert_eq!(
+            site.shell("find b/www ! -gid 4321; find b/other -gid 4321; stat -c %a b/www/new"),
+            "2775",
+            "{user}"
+        );
+    }
+}
