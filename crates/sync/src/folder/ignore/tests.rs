@@ -66,6 +66,24 @@ fn rules_apply_in_every_encoding_and_line_end() {
 }
 
 #[test]
+fn braces_are_literal_unless_they_contain_a_comma() {
+    for (rule, expected) in [
+        ("*.py{}", "a.py{}"),
+        ("{*}", "{a} {a,b}"),
+        ("{a}", "{a}"),
+        ("{a,b}", "a b {a,b}"),
+        ("{b,{a}}", "b {a}"),
+        ("{{a,b}}", "{a}"),
+        ("{a,b}.py{}", "a.py{}"),
+        ("a.py{,c}", "a.py a.pyc"),
+        (r"\{a,b}", "{a,b}"),
+        (r"{a\,b}", "{a,b}"),
+    ] {
+        assert_eq!(ignored(&[(".syncignore", rule.as_bytes())], "a b a.py a.pyc a.py{} {a} {a,b}"), expected, "{rule}");
+    }
+}
+
+#[test]
 fn links_and_conflict_copies_provide_rules() {
     let files: [(&str, &[u8]); 5] = [
         (".syncignore", b"-> .gitignore"),
@@ -167,6 +185,12 @@ fn rules() -> impl Strategy<Value = Vec<u8>> {
         "#",
         "!",
         "ä",
+        "{",
+        "}",
+        "{}",
+        "{a}",
+        "{*}",
+        "\\{a,b\\}",
     ]
     .map(str::as_bytes)
     .into_iter()
@@ -199,7 +223,7 @@ fn generated_rules_match_as_in_git() {
             disk.make_directory(&directory, 0o755).unwrap();
             paths.push((directory.clone(), true));
         }
-        for name in ["a", "b", "z", "a.c", "a1", "*", "a ", " a", "!a", "#", "]", "ä"]
+        for name in ["a", "b", "z", "a.c", "a1", "*", "a ", " a", "!a", "#", "]", "ä", "{a}", "a{}", "{a,b}"]
             .map(str::as_bytes)
             .into_iter()
             .chain([&b"\xff"[..]])

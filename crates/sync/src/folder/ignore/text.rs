@@ -127,15 +127,37 @@ fn without_trailing_spaces(line: &[u8]) -> &[u8] {
 fn expand_braces(line: String) -> Vec<String> {
     let (mut open, mut done) = (vec![line], Vec::new());
     while let Some(line) = open.pop() {
-        let group = line.split_once('}').and_then(|(head, tail)| Some((head.rsplit_once('{')?, tail)));
-        match group {
-            Some(((head, choices), tail)) if !head.ends_with('\\') && open.len() + done.len() < MAX_EXPANSIONS => {
-                open.extend(choices.split(',').take(MAX_EXPANSIONS).map(|choice| format!("{head}{choice}{tail}")));
+        match first_group(&line).filter(|_| open.len() + done.len() < MAX_EXPANSIONS) {
+            Some(marks) => {
+                let (head, tail) = (&line[..marks[0]], &line[marks[marks.len() - 1] + 1..]);
+                let choices = marks.windows(2).take(MAX_EXPANSIONS).map(|pair| &line[pair[0] + 1..pair[1]]);
+                open.extend(choices.map(|choice| format!("{head}{choice}{tail}")));
             }
-            Some(_) | None => done.push(line),
+            None => done.push(line),
         }
     }
     done
+}
+
+/// Returns the offsets of the braces and commas of the first group that has a comma. Other braces are literal, as in git.
+fn first_group(line: &str) -> Option<Vec<usize>> {
+    let mut groups: Vec<Vec<usize>> = Vec::new();
+    let mut bytes = line.bytes().enumerate();
+    while let Some((at, byte)) = bytes.next() {
+        match byte {
+            b'\\' => drop(bytes.next()),
+            b'{' => groups.push(vec![at]),
+            b',' => groups.last_mut().into_iter().for_each(|marks| marks.push(at)),
+            b'}' => {
+                if let Some(mut marks) = groups.pop().filter(|marks| marks.len() > 1) {
+                    marks.push(at);
+                    return Some(marks);
+                }
+            }
+            _ => {}
+        }
+    }
+    None
 }
 
 /// Converts UTF-16 to UTF-8, and leaves other encodings as they are. Returns `None` for a file that is not text in one encoding, such as
