@@ -1,9 +1,10 @@
 //! Answers the command lines of cp and rsync, and options in the wrong direction, with the right command.
 
 use std::ffi::{OsStr, OsString};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::CommandFactory;
+use netbelt_sync::peer::compare::Direction;
 use netbelt_sync::peer::home::Home;
 use netbelt_sync::peer::with::Target;
 
@@ -70,6 +71,11 @@ fn mistake(verb: &str, run: &Run) -> Option<String> {
         }
     }
     let is_backup = |dir: &Path| Home::open(dir).and_then(|home| home.source()).is_ok_and(|source| source.is_some());
+    let is_mirror =
+        |dir: &&PathBuf| !is_backup(dir) && Home::open(dir).and_then(|home| home.is_mirror()).unwrap_or(false);
+    if let Some(dir) = dirs().filter(|_| run.direction() == Direction::Both && !run.end_mirror).find(is_mirror) {
+        return Some(format!("{} is a mirror: add --receive-only, or --end-mirror to send its changes", quoted(dir)));
+    }
     match (run.send_only, run.receive_only, run.prefer) {
         (true, _, Some(Prefer::There | Prefer::Newer)) => {
             Some("with --send-only, DIR always wins: use --prefer here".to_owned())

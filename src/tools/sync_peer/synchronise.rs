@@ -209,9 +209,6 @@ async fn synchronise_one(
     let has_peers = partner.is_some() || !home.trusted().map_err(of_sync)?.is_empty();
     let yes_delete = partner.as_ref().and_then(|partner| partner.confirmed_deletions).or(run.yes_delete);
     let config = Config { expects_peer: can_reach_peers && has_peers, yes_delete, ..config };
-    if !run.receive_only && home.is_mirror().map_err(of_sync)? {
-        tracing::warn!("{} was a mirror: without --receive-only, its changes are sent", run.dir.display());
-    }
     if partner.is_none() || run.receive_only {
         add_rules(&home.root, &rules, run.receive_only).map_err(of_sync)?;
         if !run.receive_only && is_in_work_tree(&home.root) {

@@ -73,6 +73,11 @@ fn mirror_publishes_nothing_until_it_runs_without_the_option() {
     let is_mirror = |dir: &Path| sync(&["status", dir.to_str().unwrap()]).expect(0).stdout.contains("receives only");
     assert_eq!((is_mirror(&a), is_mirror(&b)), (false, true));
     save(&b, &[("a", "ours")]);
-    run(folder.command(1, &[&first], "once")).expect(0).expect_stderr(&["was a mirror"]);
+    run(folder.command(1, &[&first], "once")).expect(2).expect_stderr(&["is a mirror", "--end-mirror"]);
+    assert_eq!(texts(&tree(&a))["a"], "theirs");
+    let mut end = folder.command(1, &[&first], "once");
+    end.arg("--end-mirror");
+    run(end).expect(0);
+    assert!(!is_mirror(&b));
     assert_eq!(texts(&tree(&a))["a"], "ours");
 }
