@@ -191,6 +191,7 @@ fn text(notice: &Notice, digits: usize) -> (bool, String) {
             "the deletion of {} out of {of} is held back: to confirm it, use sync-peer wait DIR --yes-delete",
             counted(*files as u64, "file")
         )),
+        Notice::Leaving { files, is_held } => warning(leaving(*files, *is_held)),
         Notice::Offence { peer, what } => warning(format!("peer {} breaks the protocol: {what}", id(peer))),
         Notice::Refused { device } => {
             warning(format!("ignored a change by peer {}, which is read-only", id(device)))
@@ -221,6 +222,15 @@ fn text(notice: &Notice, digits: usize) -> (bool, String) {
     }
 }
 
+pub(super) fn leaving(files: usize, is_held: bool) -> String {
+    let ignored = format!("the rules now ignore {} of the backup", counted(files as u64, "file"));
+    if is_held {
+        format!("{ignored}, over half of all: correct the rules, or confirm with --yes-delete {files}")
+    } else {
+        format!("{ignored}, which this and later runs lack")
+    }
+}
+
 fn json(notice: &Notice) -> Value {
     match notice {
         Notice::Sent { path, bytes: Some(bytes) } => path_event("send", path, json!({ "bytes": bytes })),
@@ -240,6 +250,7 @@ fn json(notice: &Notice) -> Value {
             path_event("skip", path, json!({ "why": why }))
         }
         Notice::Doubtful { files, of } => json!({ "event": "doubt", "files": files, "of": of }),
+        Notice::Leaving { files, is_held } => json!({ "event": "warning", "message": leaving(*files, *is_held) }),
         Notice::Offence { peer, what } => json!({ "event": "offence", "id": peer.to_string(), "what": what }),
         Notice::Refused { device } => json!({ "event": "refused", "id": device.to_string() }),
         Notice::ReadOnly { peer } => json!({ "event": "read_only", "id": peer.to_string() }),

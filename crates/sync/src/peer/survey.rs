@@ -171,6 +171,12 @@ impl Surveyor {
         Ok(survey)
     }
 
+    pub(super) fn logged_but_ignored(&self) -> Vec<RelPath> {
+        let ignored =
+            self.history.tree().iter().filter(|(path, node)| self.rules.is_ignored(path, node.entry.is_directory()));
+        ignored.map(|(path, _)| path.clone()).collect()
+    }
+
     /// Returns [`UNREAD`] if the file cannot be read.
     pub(super) fn content(&self, path: &RelPath) -> ContentId {
         self.disk.as_ref().map_or(UNREAD, |disk| content(disk, path))

@@ -43,6 +43,12 @@ pub enum Notice {
         /// Total number of files.
         of: usize,
     },
+    /// Files of a backup have become ignored, so later runs lack them.
+    Leaving {
+        files: usize,
+        /// True if they stay until the user confirms their deletion.
+        is_held: bool,
+    },
     /// `peer` ignores the changes that are made on this device, because it has given this device read-only access.
     ReadOnly { peer: DeviceId },
     /// A peer violated the protocol and is disconnected.

@@ -158,9 +158,10 @@ pub(super) async fn meet(
 
     let (own_files, other_files) = (undecided(&here, &there), undecided(&there, &here));
     send_list(to, other_files.iter().cloned().map(Name)).await?;
-    let (here, own_rules) = in_thread(move || {
+    let (here, own_rules, leaving) = in_thread(move || {
         set_contents(&mut here, &own_files, own_files.iter().map(|file| surveyor.content(file)));
-        Ok((here, surveyor.rules))
+        let leaving = if own_role == Role::Source { surveyor.logged_but_ignored() } else { Vec::new() };
+        Ok((here, surveyor.rules, leaving))
     })
     .await?;
     set_contents(&mut there, &other_files, receive_list(from).await?);
@@ -172,6 +173,8 @@ pub(super) async fn meet(
     actions.retain(|_| are_ignored.next() != Some(true));
     let has_rules = |action: &&Action| !action.is_new && !own_rules.levels_of(&action.path).is_empty();
     let changed_rules = actions.iter().find(has_rules).map(|action| action.path.clone());
+    actions.extend(leaving.iter().map(|path| Action::new(path, Where::There, None)));
+    actions.sort_by(|a, b| a.path.cmp(&b.path));
     let are_strangers = here.tips.keys().all(|author| !there.tips.contains_key(author));
     let repositories = here
         .repositories

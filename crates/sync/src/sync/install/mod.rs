@@ -114,6 +114,7 @@ impl<F: FileSystem> Engine<F> {
     /// Queues the paths that new events have changed, so that they are updated on the disk.
     pub(super) fn queue_tree_changes(&mut self) {
         for path in self.shared.history.take_changed() {
+            self.shared.wake_if_left(&path);
             // Most local changes need no step.
             let Shared { index, history, todo, guard, troubles, .. } = &self.shared;
             let is_pending =
@@ -178,6 +179,12 @@ impl<F: FileSystem> Engine<F> {
             Ok(StepOutcome::Deferred) => {
                 self.shared.check_soon(path.clone());
                 self.plan.incomplete.insert(path.clone());
+            }
+            // No scan reads an ignored path. It is gone, or has become the backup's own.
+            Ok(StepOutcome::NeedsScan(path)) if is_indexed_but_ignored(&self.shared, &path) => {
+                self.shared.index.remove(&path);
+                self.plan = Plan::default();
+                return false;
             }
             Ok(StepOutcome::NeedsScan(path)) => {
                 if let Ok(Some(stat)) = self.shared.disk.find(&path)
@@ -421,8 +428,21 @@ fn must_skip<F: FileSystem>(shared: &mut Shared<F>, step: &Step) -> bool {
         Step::Touch { entry, .. } | Step::Move { entry, .. } | Step::Install { entry, .. } => entry,
         Step::Remove { was, .. } => was,
     };
-    let path = path_of(step);
-    shared.guard.is_held(path) || paths_of(step).any(|path| shared.is_excluded(path, entry.is_directory()))
+    let is_directory = entry.is_directory();
+    shared.guard.is_held(path_of(step))
+        || paths_of(step).any(|path| {
+            if shared.has_left_backup(path, is_directory) && shared.rules.is_ignored(path, is_directory) {
+                shared.rules.is_paused(path)
+            } else {
+                shared.is_excluded(path, is_directory)
+            }
+        })
+}
+
+/// Returns true for an entry that [`Shared::wake_if_left`] has indexed.
+fn is_indexed_but_ignored<F: FileSystem>(shared: &Shared<F>, path: &RelPath) -> bool {
+    let is_directory = shared.index.get(path).map(|known| known.on_disk.entry.is_directory());
+    is_directory.is_some_and(|it| shared.has_left_backup(path, it) && shared.rules.is_ignored(path, it))
 }
 
 fn paths_of(step: &Step) -> impl Iterator<Item = &RelPath> {

@@ -129,12 +129,22 @@ impl Rules {
     pub(super) fn skips(&mut self, path: &RelPath, is_directory: bool) -> bool {
         let is_ignored = self.is_ignored(path, is_directory);
         if is_ignored && !self.delays_paths {
-            let lingers = |(level, removed): (&RelPath, &Vec<Removed>)| {
-                path.is_below(&scope(level)) && removed.iter().any(|removed| removed.until.is_some())
-            };
-            self.delays_paths = self.removed.iter().any(lingers) && !self.on_disk.is_ignored(path, is_directory);
+            self.delays_paths = self.is_only_delayed(path, is_directory);
         }
         is_ignored
+    }
+
+    /// Returns true if `path` is ignored, and neither time nor the end of a pause can change that.
+    pub(super) fn is_ignored_for_good(&self, path: &RelPath, is_directory: bool) -> bool {
+        self.is_ignored(path, is_directory) && !self.is_only_delayed(path, is_directory) && !self.is_paused(path)
+    }
+
+    /// Returns true if a lingering rule may be the only one that ignores `path`.
+    fn is_only_delayed(&self, path: &RelPath, is_directory: bool) -> bool {
+        let lingers = |(level, removed): (&RelPath, &Vec<Removed>)| {
+            path.is_below(&scope(level)) && removed.iter().any(|removed| removed.until.is_some())
+        };
+        self.removed.iter().any(lingers) && !self.on_disk.is_ignored(path, is_directory)
     }
 
     /// Returns true if the rules for `path` are unknown, so that it must be neither published, sent nor written.

@@ -112,9 +112,21 @@ impl Guard {
         self.file_counts.retain(|(at, _)| now < *at + WINDOW);
         let most = self.file_counts.iter().map(|(_, files)| *files).fold(files, usize::max);
         let fewer = most + lost.len() - files;
-        let is_mass = !lost.is_empty() && fewer >= MIN_MASS_DELETION && 2 * fewer > most || was_held;
+        if !lost.is_empty() && is_mass(fewer, most) || was_held { self.judge_mass(lost) } else { Verdict::Delete }
+    }
+
+    /// Decides whether the user must confirm that the `ignored` ones of a backup's `files` leave it. If so, holds them.
+    pub(in crate::sync) fn judge_ignored(&mut self, ignored: BTreeSet<RelPath>, files: usize) -> Verdict {
+        let verdict = if is_mass(ignored.len(), files) { self.judge_mass(&ignored) } else { Verdict::Delete };
+        if verdict == Verdict::Hold {
+            self.hold(ignored);
+        }
+        verdict
+    }
+
+    fn judge_mass(&mut self, lost: &BTreeSet<RelPath>) -> Verdict {
         let unconfirmed = lost.difference(&self.confirmed).count();
-        if !is_mass || unconfirmed == 0 || self.is_off || mutant!("sync_deletes_everything_unasked") {
+        if unconfirmed == 0 || self.is_off || mutant!("sync_deletes_everything_unasked") {
             return Verdict::Delete;
         }
         // Local and remote deletions share one budget of files that may be deleted without confirmation.
@@ -133,6 +145,10 @@ impl Guard {
             _ => self.file_counts.push((now, files)),
         }
     }
+}
+
+const fn is_mass(lost: usize, files: usize) -> bool {
+    lost >= MIN_MASS_DELETION && 2 * lost > files
 }
 
 #[cfg(test)]

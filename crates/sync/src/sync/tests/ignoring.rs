@@ -1,5 +1,7 @@
 //! An ignored file does not leave its machine until a user has removed the rule.
 
+mod leaving;
+
 use std::time::Duration;
 
 use super::{LONG, SHORT, files};
