@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use netbelt_sync::peer::Error;
-use netbelt_sync::peer::add_rules::{add_rules, check_lines, is_in_work_tree, put_on_standby};
+use netbelt_sync::peer::add_rules::{add_rules, is_in_work_tree, pinned, put_on_standby};
 use netbelt_sync::peer::connect::{Connections, Miss};
 use netbelt_sync::peer::device_names::DeviceNames;
 use netbelt_sync::peer::discover::discover;
@@ -16,7 +16,7 @@ use netbelt_sync::peer::engine::{Config, Event};
 use netbelt_sync::peer::home::{Home, is_locked};
 use netbelt_sync::peer::rate::RateLimiter;
 use netbelt_sync::peer::status::{Amount, SyncStatus};
-use netbelt_sync::peer::with::Unchanged;
+use netbelt_sync::peer::with::{Partner, Unchanged};
 use netbelt_sync::peer::worker::{Briefing, Worker, wait_until_all_blocked};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::args::Run;
 use super::errors::{blocked_error, deadline_error, fail_if_skipped};
-use super::event_output::{EventPrinter, describe};
+use super::event_output::{EventPrinter, describe, leaving};
 use super::tally::Tally;
 use super::{advice, with};
 use crate::command::{Failure, Kind, OrFail, Output, bar, escape, ready};
@@ -85,6 +85,7 @@ pub(super) struct Mode {
 
 /// Synchronises one or more directories. If there are several, each gets its own thread, and a failure in one does not stop the others.
 pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result<(), Failure> {
+    let run = Run { rules: run.rules.with_files()?, ..run };
     let rates = Arc::new([RateLimiter::new(run.rate), RateLimiter::new(run.rate)]);
     if run.more.is_empty() {
         return synchronise_one(run, mode, rates, EventPrinter::new(output, None), output).await;
@@ -159,8 +160,7 @@ async fn synchronise_one(
         verifies_peers: once.is_some(),
         ..config(run.history.into())
     };
-    let rules = run.rules.lines();
-    check_lines(&run.dir, &rules).map_err(of_sync)?;
+    let rules = run.lines(&run.dir)?;
     if !run.send_only && is_locked(&run.dir) {
         return Err(of_sync(Error::Locked(run.dir)));
     }
@@ -188,10 +188,17 @@ async fn synchronise_one(
     }
     let warnings = partner.as_mut().map(|partner| std::mem::take(&mut partner.warnings)).unwrap_or_default();
     warnings.iter().for_each(|text| printer.print(&Event::Warning(text)));
+    let rules = partner.as_ref().map_or(rules, |partner| partner.rules().to_vec());
+    let omitted = partner.as_ref().and_then(with::omitted_options);
+    omitted.iter().filter(|_| once.is_none()).for_each(|text| printer.print(&Event::Warning(text)));
+    let finish = |peer: String| match omitted.filter(|_| once.is_some()) {
+        Some(why) => Err(Failure::new(Kind::No, why)),
+        None => print_result(peer),
+    };
     if let Some(unchanged) = partner.as_ref().and_then(|partner| partner.unchanged) {
         announce(&run, &home, None, is_plain, ready_output)?;
         report_unchanged(unchanged, printer);
-        return print_result(name_of_peers(&run, &home, &SyncStatus::default()));
+        return finish(name_of_peers(&run, &home, &SyncStatus::default()));
     }
     // Only the user decides to log in to a host, so the command is named, and not run.
     let commands = (once.is_some() && partner.is_none() && run.peer.is_empty()).then(|| advice::once(&run, &home));
@@ -217,8 +224,18 @@ async fn synchronise_one(
     }
     let start = if once.is_some() && partner.is_some() { Worker::start_unwatched } else { Worker::start };
     let mut printer = printer.with_stop(stop.clone());
+    // A backup's own process leaves the rules of the last run in place.
+    let rules = if home.source().map_err(of_sync)?.is_some() { pinned(&home).map_err(of_sync)? } else { rules };
+    let expiry = partner.as_ref().map(Partner::expiry);
+    let on_event = move |event: &Event<'_>| match (event, &expiry) {
+        (Event::Notice(Notice::Leaving { files, is_held }), Some(expiry)) => {
+            let text = leaving(*files, *is_held);
+            printer.print(&Event::Warning(&if *is_held { text } else { format!("{text}. {expiry}") }));
+        }
+        _ => printer.print(event),
+    };
     let briefing = Briefing { pinned: rules, mirror: None, census: partner.as_mut().and_then(|it| it.census.take()) };
-    let mut worker = start(&home, config, &briefing, Box::new(move |event| printer.print(event))).map_err(of_sync)?;
+    let mut worker = start(&home, config, &briefing, Box::new(on_event)).map_err(of_sync)?;
     if !has_peers {
         let dir = run.dir.display();
         tracing::warn!("{dir} has no peers yet: add one with sync-peer pair {dir}");
@@ -318,7 +335,7 @@ async fn synchronise_one(
     };
     let (closed, ()) = tokio::join!(closed, worker.stop());
     closed.and(result)?;
-    if stop.is_cancelled() { Ok(()) } else { print_result(peers) }
+    if stop.is_cancelled() { Ok(()) } else { finish(peers) }
 }
 
 /// Prints the ready line. Without a port, its address is the directory of `--with`.

@@ -21,7 +21,7 @@ pub(super) fn are_local(root: &Path, lines: &[String]) -> bool {
     has_all(IgnoreRules::STANDBY_FILE) || has_all(IgnoreRules::LOCAL_FILE)
 }
 
-pub(super) fn pinned(home: &Home) -> Result<Vec<String>, Error> {
+pub fn pinned(home: &Home) -> Result<Vec<String>, Error> {
     IgnoreRules::stored(&home.disk()?, IgnoreRules::PINNED_FILE).map_err(home.read_error())
 }
 

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::boot::{boot_mark, boot_time, is_this_boot};
 use super::error::{Error, cannot, no_randomness};
-use crate::folder::{Disk, is_absent, is_full, reserve};
+use crate::folder::{Disk, IgnoreRules, is_absent, is_full, reserve};
 use crate::merge::{DeviceId, History};
 use crate::sync::{self, Access, Keep, Life, LogError, Past};
 use netbelt_base::atomic_file::AtomicFile;
@@ -31,22 +31,6 @@ const LOCK_RETRIES: u32 = 200;
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 /// Interval between checks that the directory has not been moved or replaced.
 const PATH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// The local ignore rules of a new directory. An editor's temporary file can hold the text of an ignored file.
-pub(super) const EDITOR_RULES: &str = "\
-# Rules for this peer only, in the syntax of .gitignore. These are the temporary files of editors.
-*~
-.*.sw[a-p]
-.*.swx
-.#*
-\\#*#
-.~lock.*#
-~$*
-.goutputstream-*
-*.kate-swp
-*___jb_tmp___
-*___jb_old___
-.DS_Store
-";
 
 /// A synchronised directory that `init` has prepared.
 #[derive(Clone)]
@@ -198,7 +182,7 @@ impl Home {
         write_folder(root, &folder)?;
         hide_from_git(root)?;
         if !is_ready {
-            write(&own.join("ignore"), EDITOR_RULES.as_bytes())?;
+            write(&own.join("ignore"), IgnoreRules::DEFAULTS.as_bytes())?;
         }
         Ok(home)
     }
@@ -282,8 +266,8 @@ impl Home {
         let lock = lock(&self.base)?;
         hide_from_git(&self.base)?;
         let rules = self.base.join(".sync/ignore");
-        if fs::read_to_string(&rules).is_ok_and(|text| text + ".DS_Store\n" == EDITOR_RULES) {
-            write(&rules, EDITOR_RULES.as_bytes())?; // the unedited rules of an earlier release
+        if fs::read_to_string(&rules).is_ok_and(|text| text + ".DS_Store\n" == IgnoreRules::DEFAULTS) {
+            write(&rules, IgnoreRules::DEFAULTS.as_bytes())?; // the unedited rules of an earlier release
         }
         let before = read_folder(&self.base)?;
         let at = fs::metadata(&self.base).map_err(cannot("access", &self.base))?;

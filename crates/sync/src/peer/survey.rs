@@ -110,7 +110,7 @@ impl Surveyor {
         let disk = disk.map_err(cannot("open", root))?;
         let mut rules = IgnoreRules::read_with(&disk, Some(pinned)).map_err(cannot("read", root))?;
         if !root.join(".sync/folder.json").exists() {
-            rules.set_local(super::home::EDITOR_RULES);
+            rules.set_defaults(pinned);
         }
         Ok(Self { disk: Some(disk), history, rules })
     }

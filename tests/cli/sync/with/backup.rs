@@ -181,7 +181,7 @@ fn unchanged_backup_starts_no_engine_but_each_change_does() {
     let sites = cases.map(|_| Site::with_backup());
     for (site, (change, options, check)) in sites.iter().zip(cases) {
         site.wait_for_rest();
-        site.shell("echo more >>a/secret; touch a/d/ignored~");
+        site.shell("echo more >>a/secret; touch a/d/secret~");
         assert!(!site.starts_engine(""));
         site.shell(change);
         assert!(site.starts_engine(options), "{change}{options}");

@@ -1,6 +1,7 @@
 //! The rules of one link, and the files that a backup leaves out.
 
 use super::*;
+use crate::common::mount::Mount;
 
 #[test]
 fn rule_of_a_mirror_hides_no_change_from_another_peer() {
@@ -99,8 +100,11 @@ fn include_adds_ignored_files_to_one_backup() {
     site.run(two_way).expect(0);
     assert_eq!(site.files("new"), ".git/HEAD .gitignore .syncignore out/kept");
     assert_eq!(site.files("server"), ".gitignore .syncignore");
-    let warnings = site.back_up("");
-    assert!(["by the rule '.git'", "had --ignore '.git/logs'"].iter().all(|it| warnings.contains(it)), "{warnings}");
+    let warnings = site.back_up("--ignore .git/logs");
+    assert!(
+        ["by the rule '.git'", "ignore 2 files of the backup"].iter().all(|it| warnings.contains(it)),
+        "{warnings}"
+    );
 }
 
 #[test]
@@ -143,4 +147,82 @@ fn running_backup_names_a_rule_that_begins_to_match() {
     site.wait_for("b/.sync/runs.jsonl");
     site.shell("echo 1 >docs/.env");
     source.err.line_with("not backed up: .env");
+}
+
+#[test]
+fn ignored_files_leave_later_runs_and_most_need_a_confirmation() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/d; cd docs; echo 1 | tee db db-wal; for n in $(seq 10); do echo $n >d/$n; done");
+    site.back_up("--keep 36500d");
+    let (first, once) = (now(), "once docs --with b --send-only -q --ignore *-wal");
+    assert_eq!(site.run(&format!("{once} --dry-run")).expect(0).stdout, "delete   db-wal\n");
+    site.run(once).expect(0).expect_stderr(&["ignore 1 file of the backup", "expire after 21"]);
+    site.shell("rm -r state");
+    site.run(&format!("{once} --ignore d")).expect(1).expect_stderr(&["correct the rules", "--yes-delete 10"]);
+    assert_eq!(site.shell("ls b/d | wc -l"), "10");
+    site.run(&format!("{once} --ignore d --yes-delete 10")).expect(0);
+    site.run("restore new . --with b").expect(0);
+    site.run(&format!("restore old . --with b --at {first}")).expect(0);
+    assert_eq!(site.shell("ls b; ls new; ls old"), "db db d db db-wal");
+    site.run("verify b").expect(0);
+}
+
+#[test]
+fn backup_has_the_files_of_editors_unless_their_original_is_ignored() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/app/Live~; cd docs/app; echo 1 | tee Live~/a a~ .env .env~ .env.swn ../b~");
+    site.run("once docs/app --with server --ignore .env").expect(0);
+    assert_eq!(site.files("server"), ".syncignore Live~/a");
+    assert!(site.run("once docs --with b --send-only --dry-run").expect(0).stdout.contains("b~"));
+    site.back_up("");
+    site.run("restore new . --with b").expect(0);
+    assert_eq!(["b", "new"].map(|dir| site.files(dir)), ["app/.syncignore app/Live~/a app/a~ b~"; 2]);
+}
+
+#[test]
+fn omitted_rule_applies_until_it_is_reset_even_without_the_cache() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo secret >docs/key");
+    site.back_up("--exclude key");
+    for (name, loss) in [("a", "rm b/.sync/pinned"), ("b", "rm -r state")] {
+        site.shell(&format!("{loss}; echo 1 >docs/{name}"));
+        assert_eq!(site.run("once docs --with b --send-only -n").expect(0).stdout, format!("send     {name}\n"));
+        site.run("once docs --with b --send-only").expect(1).expect_stderr(&["had --ignore 'key'", "--reset-rules"]);
+    }
+    assert_eq!(site.files("b"), "a b");
+    let _own_process = site.start("run b --receive-only --no-discovery --listen 127.0.0.1:0");
+    site.shell("find state -name pinned -delete");
+    site.run("once docs --with b --send-only").expect(1).expect_stderr(&["had --ignore 'key'"]);
+    site.back_up("--reset-rules");
+    site.back_up("");
+    assert_eq!(site.files("b"), "a b key");
+}
+
+#[test]
+fn rules_come_from_a_file_and_from_tags_of_caches() {
+    let site = Site::new();
+    site.shell(
+        "mkdir -p docs/cache/d docs/fake; echo \"$PWD/docs/key\" >rules; echo '*.o' >>rules; cd docs
+        echo 1 | tee key a.o cache/a cache/d/a fake/a fake/CACHEDIR.TAG
+        echo 'Signature: 8a477f597d28d172789f06886806bc55' >cache/CACHEDIR.TAG",
+    );
+    site.back_up("--exclude-file rules");
+    site.shell("sed -i '$d' rules");
+    let warnings = site.back_up("--exclude-file rules --exclude-caches");
+    assert!(["ignore 2 files", "in cache/CACHEDIR.TAG"].iter().all(|it| warnings.contains(it)), "{warnings}");
+    site.run("once docs --with b --send-only").expect(1).expect_stderr(&["--exclude-caches --exclude-file"]);
+    assert_eq!(site.files("b"), "a.o cache/CACHEDIR.TAG fake/CACHEDIR.TAG fake/a");
+    site.run("once docs --with b --send-only --exclude-file typo").expect(2);
+}
+
+#[test]
+fn one_file_system_names_each_mount_point_and_keeps_it_empty() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/later docs/bound other; echo 1 | tee docs/a docs/later/a other/a");
+    let Some(_bound) = Mount::bind(&site.path("other"), &site.path("docs/bound")) else { return };
+    assert!(site.back_up("-x").contains("bound (--one-file-system)"));
+    let _later = Mount::tmpfs(&site.path("docs/later"), "1m");
+    site.shell("echo 2 >docs/later/b");
+    assert!(site.back_up("-x").contains("later (--one-file-system)"));
+    assert_eq!((site.files("b"), site.shell("ls b")), ("a".to_owned(), "a bound later".to_owned()));
 }

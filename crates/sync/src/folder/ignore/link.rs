@@ -15,7 +15,7 @@ pub(crate) struct LinkRules {
 impl LinkRules {
     pub(crate) fn new(lines: &[String]) -> Self {
         let mut rules = IgnoreRules::default();
-        rules.set_local(&lines.join("\n"));
+        rules.set_local(lines.join("\n").as_bytes());
         Self { rules, read: BTreeSet::new() }
     }
 

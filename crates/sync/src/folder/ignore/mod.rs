@@ -9,10 +9,12 @@
 //! The rules of `--ignore` and `--gitignore` are *pinned*: the `.syncignore` of the root counts as having them, even if it is missing.
 //! In a repository they also stay on *standby* for later runs, and then apply only while that file is missing.
 
+mod editors;
 mod foreign;
 mod link;
 mod matching;
 mod read;
+mod skips;
 #[cfg(test)]
 mod tests;
 mod text;

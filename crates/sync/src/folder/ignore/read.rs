@@ -9,9 +9,10 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::foreign;
 use super::matching::{IgnoreRules, Level, RuleFile};
+use super::skips::Skips;
 use super::text::{self, MAX_FILE_BYTES};
+use super::{editors, foreign};
 use crate::folder::{FailedEntry, FileSystem, Kind, Listing, Stat, is_absent};
 use crate::merge::{PRIVATE, RelPath, original_of};
 use netbelt_protocols::wire::{put_sized, take_sized};
@@ -113,9 +114,16 @@ impl IgnoreRules {
     }
 
     /// Uses `text` as the rules for this peer only.
-    pub(crate) fn set_local(&mut self, text: &str) {
+    pub(super) fn set_local(&mut self, text: &[u8]) {
         let files = vec![RuleFile::new(RelPath::private(Self::LOCAL_FILE), text.into())];
         self.set_level(&Self::local_level(), Level { files, ..Level::default() });
+    }
+
+    /// Uses the local rules that the directory gets when it is prepared with these `pinned` lines.
+    pub(crate) fn set_defaults(&mut self, pinned: &[String]) {
+        let is_backup = pinned.iter().any(|line| line == Self::BACKUP);
+        let defaults = Self::DEFAULTS.as_bytes();
+        self.set_local(&if is_backup { editors::for_backup(defaults) } else { defaults.to_vec() });
     }
 
     /// Returns the lines of the file `name` in `.sync`.
@@ -149,13 +157,7 @@ impl IgnoreRules {
         let mut unreadable = follow_with_copies(disk, &main, candidates.clone(), &mut level);
         if directory.is_root() {
             match Self::of_options(disk, pinned, level.paths.contains(&main)) {
-                Ok(lines) if lines.is_empty() => {}
-                Ok(lines) => {
-                    level.foreign.extend(foreign::forced(&lines));
-                    let old = level.files.extract_if(.., |file| *file.path() == main).next();
-                    let text = old.as_ref().map_or(&[][..], |old| old.text());
-                    level.files.insert(0, RuleFile::new(main, [text, &missing_lines(text, &lines)].concat()));
-                }
+                Ok(lines) => level.add_options(main, lines, disk.is_source()),
                 Err(error) => {
                     unreadable = Some(Unreadable { path: RelPath::private(Self::PINNED_FILE), why: error.to_string() });
                 }
@@ -166,12 +168,36 @@ impl IgnoreRules {
         {
             unreadable = Some(Unreadable { path: directory.clone(), why: error.to_string() });
         }
+        level.foreign.extend(self.skips().rules(disk, directory));
+        let is_backup = || {
+            let has_line = |lines: &[String]| lines.iter().any(|line| line == Self::BACKUP);
+            pinned.map_or_else(|| Self::stored(disk, Self::PINNED_FILE).is_ok_and(|lines| has_line(&lines)), has_line)
+        };
+        if disk.is_source() || directory.is_private() && is_backup() {
+            level.adapt_to_backup();
+        }
         if (level.includes_git() || self.includes_git(directory))
             && let Some(git) = Self::git_file_of(directory).filter(|git| !level.paths.contains(git))
         {
             unreadable = unreadable.or(follow_with_copies(disk, &git, candidates, &mut level));
         }
         (level, unreadable)
+    }
+}
+
+impl Level {
+    /// Adds the pinned `lines` to the level of the root, whose file is at `main`.
+    fn add_options(&mut self, main: RelPath, mut lines: Vec<String>, is_source: bool) {
+        if is_source {
+            self.skips = Skips::of(&lines);
+        }
+        self.foreign.extend(foreign::forced(&lines));
+        lines.retain(|line| !line.starts_with('#') || line == IgnoreRules::INCLUDE_GIT);
+        if !lines.is_empty() {
+            let old = self.files.extract_if(.., |file| *file.path() == main).next();
+            let text = old.as_ref().map_or(&[][..], |old| old.text());
+            self.files.insert(0, RuleFile::new(main, [text, &missing_lines(text, &lines)].concat()));
+        }
     }
 }
 

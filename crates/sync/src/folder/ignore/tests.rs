@@ -138,6 +138,34 @@ fn copies_of_ignored_file_are_ignored() {
 }
 
 #[test]
+fn backup_omits_the_copies_of_a_secret_but_no_document() {
+    let secrets = ".env~ .env.swn .env.swx .env.~1~ .env.~12~ ..env.un~ ..env.kate-swp #.env# .#.env .env___jb_old___ \
+                   .env.bak~ .env.bak.swp secrets~/a secrets.~2~/a d/conf~/key d/key~ d/.key.swp .goutputstream-A1B2C3 \
+                   .sync-peer-restore.tmp~";
+    let documents = "a~ Live~/a ~$a #1# .a.swp .DS_Store d/conf~/a d/key.bak";
+    let files: [(&str, &[u8]); 3] = [
+        (".sync/ignore", IgnoreRules::DEFAULTS.as_bytes()),
+        (".sync/pinned", IgnoreRules::BACKUP.as_bytes()),
+        (".syncignore", b"!d/*\n.env\nsecrets/\n/d/conf/key\nkey\n!key.bak\n!/d/conf~/a"),
+    ];
+    assert_eq!(ignored(&files, &format!("{secrets} {documents}")), secrets);
+    assert_eq!(ignored(&[files[0], (".syncignore", b"/d/conf/key")], "d/conf~/key d/conf~/a"), "d/conf~/key");
+}
+
+#[test]
+fn default_rules_match_only_files_but_the_same_rule_of_a_user_stays() {
+    let names = "a~ Live~/a #1#/a .a.swp key";
+    let with = |text: &str, pinned: &str| {
+        ignored(&[(".sync/ignore", text.as_bytes()), (".sync/pinned", pinned.as_bytes())], names)
+    };
+    let edited = IgnoreRules::DEFAULTS.replace(".#*\n", "") + "key\n";
+    assert_eq!([with(&edited, ""), with(&edited, IgnoreRules::BACKUP)], ["a~ .a.swp key", "key"]);
+    for own in [format!("{}*~\n", IgnoreRules::DEFAULTS), "*~\n".to_owned()] {
+        assert_eq!(with(&own, IgnoreRules::BACKUP), "a~ Live~/a");
+    }
+}
+
+#[test]
 fn unreadable_rules_are_an_error_that_names_the_file() {
     for (text, why) in [
         (&vec![b'a'; 256 * 1024 + 1][..], "at most 262144"),

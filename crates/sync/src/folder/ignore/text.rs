@@ -16,6 +16,8 @@ pub(super) struct Rule {
     readings: Vec<Pattern>,
     /// The bytes that each matching path contains.
     required: ByteSet,
+    /// True for a default rule, which was written for the files of editors.
+    spares_directories: bool,
 }
 
 /// A set of bytes, in which a byte above 127 stands for the same one without its high bit.
@@ -52,7 +54,11 @@ impl Rule {
             ByteSet::of(it.text.iter().take_while(|byte| **byte != b'[').filter(|byte| !b"*?\\/".contains(byte)))
         };
         let required = ByteSet(readings.iter().fold(u128::MAX, |common, pattern| common & literals(pattern).0));
-        Some(Self { text, readings, required })
+        Some(Self { text, readings, required, spares_directories: false })
+    }
+
+    pub(super) fn only_for_files(self) -> Self {
+        Self { spares_directories: true, ..self }
     }
 
     pub(super) fn text(&self) -> &str {
@@ -88,6 +94,9 @@ impl Rule {
 
     /// `path` is relative to the directory of the rule's level.
     pub(super) fn matches(&self, path: &[u8], is_directory: bool) -> bool {
+        if is_directory && self.spares_directories {
+            return false;
+        }
         let name_at = memchr::memrchr(b'/', path).map(|slash| slash + 1);
         self.readings.iter().any(|pattern| {
             let mode = Mode::NO_MATCH_SLASH_LITERAL;

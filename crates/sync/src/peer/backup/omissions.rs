@@ -5,10 +5,11 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::folder::IgnoreRules;
 use crate::merge::{RelPath, WallTime};
 use crate::peer::clock::wall_time;
 use crate::peer::error::Error;
-use crate::peer::home::{EDITOR_RULES, Home};
+use crate::peer::home::Home;
 use crate::sync::Walk;
 
 /// Further rules are counted together.
@@ -77,9 +78,9 @@ impl Census {
     pub(in crate::peer) fn of(home: &Home, pinned: &[String]) -> Result<Self, Error> {
         let (began, mut omissions) = (wall_time(), Omissions::default());
         let walk = Walk::of(&home.disk()?, pinned, |path, rule, file| {
-            let is_default = file == Path::new(".git")
-                || file.ends_with(".sync/ignore") && EDITOR_RULES.lines().any(|it| it == rule);
-            if pinned.iter().any(|line| line == rule) {
+            let is_default =
+                file == Path::new(".git") || file.ends_with(".sync/ignore") && IgnoreRules::is_default_of_backup(rule);
+            if file == Path::new(".syncignore") && pinned.iter().any(|line| line == rule) {
                 omissions.add(path, rule, "--ignore");
             } else if !is_default {
                 omissions.add(path, rule, &file.to_string_lossy());

@@ -209,8 +209,9 @@ impl Rules {
         self.stale.entry(directory).or_insert((Editor::User, BTreeSet::new()));
     }
 
+    /// Returns true if `directory` has a level, or can get one although no file of rules changes.
     pub(super) fn has_level(&self, directory: &RelPath) -> bool {
-        self.in_force.level(directory).is_some()
+        self.in_force.level(directory).is_some() || self.in_force.has_skips()
     }
 
     pub(super) const fn touch_top(&mut self) {

@@ -1,0 +1,100 @@
+//! The files that editors leave beside a document.
+//!
+//! `.sync/ignore` begins with default rules for them. These match no directory, and a backup keeps only those for nameless files. They are
+//! recognised when the file is read, because a backup must not change the directories in its source. The same lines further down in the
+//! file are the user's.
+
+use super::matching::IgnoreRules;
+use crate::merge::original_name;
+
+/// Temporary files whose name does not show whether they hold the text of an ignored file.
+const NAMELESS: [&str; 2] = [".goutputstream-*", ".sync-peer-restore*"];
+/// A copy of a copy is still covered, such as the swap file of `.env.bak`.
+const MAX_GENERATIONS: usize = 3;
+
+impl IgnoreRules {
+    /// The local rules of a new directory.
+    pub(crate) const DEFAULTS: &str = "\
+# Rules for this peer only, in the syntax of .gitignore. These are the temporary files of editors.
+*~
+.*.sw[a-p]
+.*.swx
+.#*
+\\#*#
+.~lock.*#
+~$*
+.goutputstream-*
+*.kate-swp
+*___jb_tmp___
+*___jb_old___
+.DS_Store
+";
+
+    /// Returns true if a backup has `rule` by default.
+    pub(crate) fn is_default_of_backup(rule: &str) -> bool {
+        NAMELESS.contains(&rule)
+    }
+}
+
+/// Splits the text of a `.sync/ignore` after the default rules that its user has not deleted.
+pub(super) fn split_defaults(text: &[u8]) -> (&[u8], &[u8]) {
+    let mut defaults = IgnoreRules::DEFAULTS.lines().map(str::as_bytes);
+    let has_heading = defaults.clone().next().is_some_and(|heading| text.starts_with(heading));
+    let is_default = |line: &&[u8]| has_heading && defaults.any(|default| default == line.trim_ascii_end());
+    text.split_at(text.split_inclusive(|byte| *byte == b'\n').take_while(is_default).map(<[u8]>::len).sum())
+}
+
+/// Returns the text of a `.sync/ignore` as it applies to a backup.
+pub(super) fn for_backup(text: &[u8]) -> Vec<u8> {
+    match split_defaults(text) {
+        ([], own) => own.to_vec(),
+        (_, own) => [NAMELESS.join("\n").as_bytes(), b"\n", own].concat(),
+    }
+}
+
+/// Returns the names of which `name` can be a conflict copy, or an editor's backup, swap, lock or temporary file. Such a file has the
+/// content of the original, so the rules for the original apply to it.
+pub(super) fn originals(name: &[u8], is_directory: bool) -> Vec<Vec<u8>> {
+    if is_directory {
+        return Vec::from_iter(without_tilde(name).map(<[u8]>::to_vec));
+    }
+    let (mut all, mut done) = (originals_of_file(name), 0);
+    for _ in 1..MAX_GENERATIONS {
+        let older: Vec<_> = all[done..].iter().flat_map(|name| originals_of_file(name)).collect();
+        done = all.len();
+        all.extend(older);
+    }
+    all
+}
+
+/// If `path` is in a copy of a directory, returns the offset of that directory's name, and the path in the original.
+pub(super) fn in_original_directory(path: &[u8]) -> Option<(usize, Vec<u8>)> {
+    let (parent, name) = path.split_at(memchr::memrchr(b'/', path).filter(|_| path.contains(&b'~'))?);
+    let names = || parent.split(|byte| *byte == b'/');
+    let first = names().position(|name| without_tilde(name).is_some())?;
+    let originals: Vec<_> = names().map(|name| without_tilde(name).unwrap_or(name)).collect();
+    Some((names().take(first).map(|name| name.len() + 1).sum(), [&originals.join(&b'/'), name].concat()))
+}
+
+/// Returns `NAME` for `NAME~` and `NAME.~1~`, which `cp --backup` and `mv --backup` also make of directories.
+fn without_tilde(name: &[u8]) -> Option<&[u8]> {
+    let rest = name.strip_suffix(b"~")?;
+    let digits = rest.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
+    Some(rest[..rest.len() - digits].strip_suffix(b".~").unwrap_or(rest)).filter(|name| !name.is_empty())
+}
+
+fn originals_of_file(name: &[u8]) -> Vec<Vec<u8>> {
+    let between = |start: &[u8], end: &[u8]| name.strip_prefix(start)?.strip_suffix(end);
+    let swapped = match name {
+        [rest @ .., b'.', b's', b'w', b'a'..=b'p' | b'x'] => Some(rest),
+        _ => name.strip_suffix(b".un~"),
+    };
+    let swapped = swapped.filter(|rest| rest.starts_with(b".")).or(name.strip_suffix(b".kate-swp"));
+    let ends = [&b".bak"[..], b".orig", b"___jb_tmp___", b"___jb_old___"];
+    let backup = without_tilde(name).or_else(|| ends.iter().find_map(|end| name.strip_suffix(*end)));
+    let lock = between(b".#", b"").or(between(b".~lock.", b"#")).or(between(b"~$", b""));
+    let temporary = name.strip_suffix(b".tmp");
+    let unhidden = swapped.or(temporary).and_then(|hidden| hidden.strip_prefix(b"."));
+    let all = [backup, between(b"#", b"#"), lock, swapped, temporary, unhidden].into_iter().flatten();
+    all.filter(|name| !name.is_empty()).map(<[u8]>::to_vec).chain(original_name(name)).collect()
+}
