@@ -110,7 +110,7 @@ impl Surveyor {
         let disk = disk.map_err(cannot("open", root))?;
         let mut rules = IgnoreRules::read_with(&disk, Some(pinned)).map_err(cannot("read", root))?;
         if !root.join(".sync/folder.json").exists() {
-            rules.set_local(super::home::EDITOR_RULES);
+            rules.set_defaults(pinned);
         }
         Ok(Self { disk: Some(disk), history, rules })
     }
@@ -169,6 +169,12 @@ impl Surveyor {
             survey.paths.insert(path, state);
         }
         Ok(survey)
+    }
+
+    pub(super) fn logged_but_ignored(&self) -> Vec<RelPath> {
+        let ignored =
+            self.history.tree().iter().filter(|(path, node)| self.rules.is_ignored(path, node.entry.is_directory()));
+        ignored.map(|(path, _)| path.clone()).collect()
     }
 
     /// Returns [`UNREAD`] if the file cannot be read.

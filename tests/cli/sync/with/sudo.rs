@@ -27,7 +27,7 @@ fn run_as_root_leaves_everything_to_the_owner() {
         site.shell(&format!("chmod 600 docs/a; {once} --ignore x; rm docs/gone; {once} --ignore x; ./sync-peer gc b"));
         assert_eq!(site.shell("find b ! -user 65534 -o ! -group 65534; stat -c %a b/a b/.sync/lock"), "600 600");
         site.shell("chown -R 65534 docs; echo 3 >docs/a; touch docs/d/new");
-        assert_eq!(site.shell(&format!("{AS_OWNER} {once}; ls b/d; cat b/a")), "link new 3");
+        assert_eq!(site.shell(&format!("{AS_OWNER} {once} --ignore x; ls b/d; cat b/a")), "link new 3");
     }
 }
 

@@ -66,6 +66,24 @@ fn rules_apply_in_every_encoding_and_line_end() {
 }
 
 #[test]
+fn braces_are_literal_unless_they_contain_a_comma() {
+    for (rule, expected) in [
+        ("*.py{}", "a.py{}"),
+        ("{*}", "{a} {a,b}"),
+        ("{a}", "{a}"),
+        ("{a,b}", "a b {a,b}"),
+        ("{b,{a}}", "b {a}"),
+        ("{{a,b}}", "{a}"),
+        ("{a,b}.py{}", "a.py{}"),
+        ("a.py{,c}", "a.py a.pyc"),
+        (r"\{a,b}", "{a,b}"),
+        (r"{a\,b}", "{a,b}"),
+    ] {
+        assert_eq!(ignored(&[(".syncignore", rule.as_bytes())], "a b a.py a.pyc a.py{} {a} {a,b}"), expected, "{rule}");
+    }
+}
+
+#[test]
 fn links_and_conflict_copies_provide_rules() {
     let files: [(&str, &[u8]); 5] = [
         (".syncignore", b"-> .gitignore"),
@@ -120,6 +138,34 @@ fn copies_of_ignored_file_are_ignored() {
 }
 
 #[test]
+fn backup_omits_the_copies_of_a_secret_but_no_document() {
+    let secrets = ".env~ .env.swn .env.swx .env.~1~ .env.~12~ ..env.un~ ..env.kate-swp #.env# .#.env .env___jb_old___ \
+                   .env.bak~ .env.bak.swp secrets~/a secrets.~2~/a d/conf~/key d/key~ d/.key.swp .goutputstream-A1B2C3 \
+                   .sync-peer-restore.tmp~";
+    let documents = "a~ Live~/a ~$a #1# .a.swp .DS_Store d/conf~/a d/key.bak";
+    let files: [(&str, &[u8]); 3] = [
+        (".sync/ignore", IgnoreRules::DEFAULTS.as_bytes()),
+        (".sync/pinned", IgnoreRules::BACKUP.as_bytes()),
+        (".syncignore", b"!d/*\n.env\nsecrets/\n/d/conf/key\nkey\n!key.bak\n!/d/conf~/a"),
+    ];
+    assert_eq!(ignored(&files, &format!("{secrets} {documents}")), secrets);
+    assert_eq!(ignored(&[files[0], (".syncignore", b"/d/conf/key")], "d/conf~/key d/conf~/a"), "d/conf~/key");
+}
+
+#[test]
+fn default_rules_match_only_files_but_the_same_rule_of_a_user_stays() {
+    let names = "a~ Live~/a #1#/a .a.swp key";
+    let with = |text: &str, pinned: &str| {
+        ignored(&[(".sync/ignore", text.as_bytes()), (".sync/pinned", pinned.as_bytes())], names)
+    };
+    let edited = IgnoreRules::DEFAULTS.replace(".#*\n", "") + "key\n";
+    assert_eq!([with(&edited, ""), with(&edited, IgnoreRules::BACKUP)], ["a~ .a.swp key", "key"]);
+    for own in [format!("{}*~\n", IgnoreRules::DEFAULTS), "*~\n".to_owned()] {
+        assert_eq!(with(&own, IgnoreRules::BACKUP), "a~ Live~/a");
+    }
+}
+
+#[test]
 fn unreadable_rules_are_an_error_that_names_the_file() {
     for (text, why) in [
         (&vec![b'a'; 256 * 1024 + 1][..], "at most 262144"),
@@ -167,6 +213,12 @@ fn rules() -> impl Strategy<Value = Vec<u8>> {
         "#",
         "!",
         "ä",
+        "{",
+        "}",
+        "{}",
+        "{a}",
+        "{*}",
+        "\\{a,b\\}",
     ]
     .map(str::as_bytes)
     .into_iter()
@@ -199,7 +251,7 @@ fn generated_rules_match_as_in_git() {
             disk.make_directory(&directory, 0o755).unwrap();
             paths.push((directory.clone(), true));
         }
-        for name in ["a", "b", "z", "a.c", "a1", "*", "a ", " a", "!a", "#", "]", "ä"]
+        for name in ["a", "b", "z", "a.c", "a1", "*", "a ", " a", "!a", "#", "]", "ä", "{a}", "a{}", "{a,b}"]
             .map(str::as_bytes)
             .into_iter()
             .chain([&b"\xff"[..]])

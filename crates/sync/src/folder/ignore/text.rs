@@ -16,6 +16,8 @@ pub(super) struct Rule {
     readings: Vec<Pattern>,
     /// The bytes that each matching path contains.
     required: ByteSet,
+    /// True for a default rule, which was written for the files of editors.
+    spares_directories: bool,
 }
 
 /// A set of bytes, in which a byte above 127 stands for the same one without its high bit.
@@ -52,7 +54,11 @@ impl Rule {
             ByteSet::of(it.text.iter().take_while(|byte| **byte != b'[').filter(|byte| !b"*?\\/".contains(byte)))
         };
         let required = ByteSet(readings.iter().fold(u128::MAX, |common, pattern| common & literals(pattern).0));
-        Some(Self { text, readings, required })
+        Some(Self { text, readings, required, spares_directories: false })
+    }
+
+    pub(super) fn only_for_files(self) -> Self {
+        Self { spares_directories: true, ..self }
     }
 
     pub(super) fn text(&self) -> &str {
@@ -88,6 +94,9 @@ impl Rule {
 
     /// `path` is relative to the directory of the rule's level.
     pub(super) fn matches(&self, path: &[u8], is_directory: bool) -> bool {
+        if is_directory && self.spares_directories {
+            return false;
+        }
         let name_at = memchr::memrchr(b'/', path).map(|slash| slash + 1);
         self.readings.iter().any(|pattern| {
             let mode = Mode::NO_MATCH_SLASH_LITERAL;
@@ -127,15 +136,37 @@ fn without_trailing_spaces(line: &[u8]) -> &[u8] {
 fn expand_braces(line: String) -> Vec<String> {
     let (mut open, mut done) = (vec![line], Vec::new());
     while let Some(line) = open.pop() {
-        let group = line.split_once('}').and_then(|(head, tail)| Some((head.rsplit_once('{')?, tail)));
-        match group {
-            Some(((head, choices), tail)) if !head.ends_with('\\') && open.len() + done.len() < MAX_EXPANSIONS => {
-                open.extend(choices.split(',').take(MAX_EXPANSIONS).map(|choice| format!("{head}{choice}{tail}")));
+        match first_group(&line).filter(|_| open.len() + done.len() < MAX_EXPANSIONS) {
+            Some(marks) => {
+                let (head, tail) = (&line[..marks[0]], &line[marks[marks.len() - 1] + 1..]);
+                let choices = marks.windows(2).take(MAX_EXPANSIONS).map(|pair| &line[pair[0] + 1..pair[1]]);
+                open.extend(choices.map(|choice| format!("{head}{choice}{tail}")));
             }
-            Some(_) | None => done.push(line),
+            None => done.push(line),
         }
     }
     done
+}
+
+/// Returns the offsets of the braces and commas of the first group that has a comma. Other braces are literal, as in git.
+fn first_group(line: &str) -> Option<Vec<usize>> {
+    let mut groups: Vec<Vec<usize>> = Vec::new();
+    let mut bytes = line.bytes().enumerate();
+    while let Some((at, byte)) = bytes.next() {
+        match byte {
+            b'\\' => drop(bytes.next()),
+            b'{' => groups.push(vec![at]),
+            b',' => groups.last_mut().into_iter().for_each(|marks| marks.push(at)),
+            b'}' => {
+                if let Some(mut marks) = groups.pop().filter(|marks| marks.len() > 1) {
+                    marks.push(at);
+                    return Some(marks);
+                }
+            }
+            _ => {}
+        }
+    }
+    None
 }
 
 /// Converts UTF-16 to UTF-8, and leaves other encodings as they are. Returns `None` for a file that is not text in one encoding, such as
