@@ -13,7 +13,7 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 . "$root/scripts/lib.sh"
 packages=$(cd "${1:?usage: tests/systemd/run.sh DIR [PART...]}" && pwd)
 shift
-[ $# -gt 0 ] || set -- runbook worker sync journal upgrade_deb upgrade_tar upgrade_installer upgrade_disk upgrade_private
+[ $# -gt 0 ] || set -- runbook elections worker sync journal upgrade_deb upgrade_tar upgrade_installer upgrade_disk upgrade_private
 export USR="${USR:-/usr}"
 
 namespaces='--mount --net --pid --ipc --uts --fork --kill-child'
