@@ -159,7 +159,7 @@ fn root_restores_owners_and_only_trusted_privileges() {
     }
     assert_eq!(["local", "allowed"].map(rights), [rights("docs"), rights("docs")]);
 
-    site.shell("chown 65534 host/b");
+    site.shell("chown 65534 host");
     for (dir, with) in [("remote", "host:b"), ("foreign", "host/b")] {
         let result =
             site.run(&format!("restore {dir} . --with {with} --json")).expect(1).expect_stderr(&["--allow-setuid"]);

@@ -108,8 +108,15 @@ impl Partner {
     }
 }
 
-/// Returns true if only root can change the backup.
+/// Returns true if only root can change the backup, or put another one in its place.
 fn is_roots(backup: &Path) -> bool {
-    let is_closed = |found: std::fs::Metadata| found.is_dir() && found.uid() == 0 && found.mode() & 0o022 == 0;
-    backup.metadata().is_ok_and(is_closed) && backup.join(".sync").symlink_metadata().is_ok_and(is_closed)
+    let Ok(real) = backup.canonicalize() else { return false };
+    let is_closed = |path: &Path, may_be_sticky: bool| {
+        let is_closed = |mode: u32| mode & 0o022 == 0 || may_be_sticky && mode & 0o1000 != 0;
+        path.symlink_metadata()
+            .is_ok_and(|found| found.uid() == 0 && (found.is_symlink() && may_be_sticky || is_closed(found.mode())))
+    };
+    is_closed(&real, false)
+        && is_closed(&real.join(".sync"), false)
+        && backup.ancestors().chain(real.ancestors()).all(|above| is_closed(above, true))
 }
