@@ -4,8 +4,10 @@
 //! recognised when the file is read, because a backup must not change the directories in its source. The same lines further down in the
 //! file are the user's.
 
+use std::sync::LazyLock;
+
 use super::matching::IgnoreRules;
-use crate::merge::original_name;
+use crate::merge::{RelPath, original_name};
 
 /// Temporary files whose name does not show whether they hold the text of an ignored file.
 const NAMELESS: [&str; 2] = [".goutputstream-*", ".sync-peer-restore*"];
@@ -29,6 +31,17 @@ impl IgnoreRules {
 *___jb_old___
 .DS_Store
 ";
+
+    /// Returns true if a backup of 0.7.0 has not stored `path`, because of its default rules.
+    pub(crate) fn was_default(path: &RelPath) -> bool {
+        static RULES: LazyLock<IgnoreRules> = LazyLock::new(|| {
+            let mut rules = IgnoreRules::default();
+            // Without their heading, they also match directories.
+            rules.set_local(IgnoreRules::DEFAULTS.split_once('\n').unwrap_or_default().1.as_bytes());
+            rules
+        });
+        RULES.is_ignored(path, false)
+    }
 
     /// Returns true if a backup has `rule` by default.
     pub(crate) fn is_default_of_backup(rule: &str) -> bool {

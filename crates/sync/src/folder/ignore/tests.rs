@@ -280,3 +280,9 @@ fn generated_rules_match_as_in_git() {
         }
     });
 }
+
+#[test]
+fn earlier_defaults_of_a_backup_cover_directories() {
+    let was_default = |path: &str| IgnoreRules::was_default(&RelPath::new(path.to_owned()).unwrap());
+    assert_eq!(["a~", "Album ~Live~/song", "Album/song"].map(was_default), [true, true, false]);
+}

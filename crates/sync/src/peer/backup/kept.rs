@@ -47,7 +47,9 @@ fn old_versions<'a>(history: &'a History, runs: &'a [Run], rules: &'a IgnoreRule
         let arrived = logged.filter(|position| !behind.contains(&(path.clone(), *position)));
         let is_ignored = rules.is_ignored(&path, false);
         let all = arrived.chain(holders.get(&Some(content)).into_iter().flatten().copied());
-        let runs = all.filter(|position| !(is_ignored && runs[*position].lacks_ignored)).collect();
+        let lacks_it =
+            |run: &Run| run.lacks_ignored && (is_ignored || !run.has_attributes() && IgnoreRules::was_default(&path));
+        let runs = all.filter(|position| !lacks_it(&runs[*position])).collect();
         (!forgotten.contains(&content)).then_some(Old { path, time: event.time, content, size, runs })
     })
 }
