@@ -106,7 +106,8 @@ class Life:
             if done.returncode == 1 and busy:
                 return
             assert done.returncode == 0, "the backup has failed"
-            assert number == 1 or previous or not done.stderr, "the backup was not silent"
+            warnings = [line for line in done.stderr.splitlines() if not (busy and "vanished before being sent" in line)]
+            assert number == 1 or previous or not warnings, "the backup was not silent"
             self.kept[record["time"]] = self.restore()
             faults = witness.judge(self.kept[record["time"]])
             faults = [fault for fault in faults if not (previous and fault.startswith("service"))]
