@@ -121,8 +121,11 @@ fn anchored(rule: &str, dir: &Path, home: Option<&Path>) -> Result<String, Strin
     let is_dir = |at: &&Path| absolute.as_deref() == Some(*at) || real.is_some() && at.canonicalize().ok() == real;
     let Some(top) = path.ancestors().filter(is_dir).last() else {
         // `/target` and `/var/cache` are also rules for the top of `dir`.
-        let first = relative.trim_end_matches('/').split_once('/').map(|(first, _)| first);
-        return match first.filter(|first| Path::new("/").join(first).is_dir() && !dir.join(first).exists()) {
+        let mut names = relative.split_terminator('/');
+        let is_path = |(first, second): &(&str, &str)| {
+            Path::new("/").join(first).join(second).exists() && !dir.join(first).exists()
+        };
+        return match names.next().zip(names.next()).filter(is_path) {
             _ if !is_from_top => Err(format!("is outside {shown}: remove it")),
             Some(_) => {
                 Err(format!("is outside {shown}: remove it, or write {sign}{relative} for a path below {shown}"))
@@ -177,17 +180,17 @@ mod tests {
             ("@/docs/build/", "/build/"),
             ("@/link/key", "/key"),
             ("/etc", "/etc"),
-            ("/target/debug", "/target/debug"),
+            ("/bin/Debug", "/bin/Debug"),
             ("~$*", "~$*"),
             ("$RECYCLE.BIN/*", "$RECYCLE.BIN/*"),
         ] {
             assert_eq!(convert(rule).as_deref(), Ok(expected));
         }
-        for rule in ["~/.ssh", "@/.ssh", "/etc/*/key", "~ada/.ssh", "$XDG_CACHE_HOME/a", "@/docs", "~/docs/a/../b"] {
+        for rule in ["~/.ssh", "@/.ssh", "/usr/bin/*", "~ada/.ssh", "$XDG_CACHE_HOME/a", "@/docs", "~/docs/a/../b"] {
             assert!(convert(rule).is_err(), "{rule}");
         }
-        std::fs::create_dir(dir.join("etc")).unwrap();
-        assert_eq!(convert("/etc/*/key").as_deref(), Ok("/etc/*/key"));
+        std::fs::create_dir(dir.join("usr")).unwrap();
+        assert_eq!(convert("/usr/bin/*").as_deref(), Ok("/usr/bin/*"));
         std::fs::create_dir_all(dir.join(dir.strip_prefix("/").unwrap())).unwrap();
         assert!(convert("@/docs/key").unwrap_err().contains("two meanings"));
     }

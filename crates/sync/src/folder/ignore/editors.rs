@@ -4,19 +4,15 @@
 //! recognised when the file is read, because a backup must not change the directories in its source. The same lines further down in the
 //! file are the user's.
 
-use std::sync::LazyLock;
-
-use super::matching::IgnoreRules;
-use crate::merge::{RelPath, original_name};
+use crate::merge::original_name;
 
 /// Temporary files whose name does not show whether they hold the text of an ignored file.
-const NAMELESS: [&str; 2] = [".goutputstream-*", ".sync-peer-restore*"];
+pub(super) const NAMELESS: [&str; 2] = [".goutputstream-*", ".sync-peer-restore*"];
 /// A copy of a copy is still covered, such as the swap file of `.env.bak`.
 const MAX_GENERATIONS: usize = 3;
 
-impl IgnoreRules {
-    /// The local rules of a new directory.
-    pub(crate) const DEFAULTS: &str = "\
+/// The local rules of a new directory.
+pub(super) const DEFAULTS: &str = "\
 # Rules for this peer only, in the syntax of .gitignore. These are the temporary files of editors.
 *~
 .*.sw[a-p]
@@ -32,26 +28,9 @@ impl IgnoreRules {
 .DS_Store
 ";
 
-    /// Returns true if a backup of 0.7.0 has not stored `path`, because of its default rules.
-    pub(crate) fn was_default(path: &RelPath) -> bool {
-        static RULES: LazyLock<IgnoreRules> = LazyLock::new(|| {
-            let mut rules = IgnoreRules::default();
-            // Without their heading, they also match directories.
-            rules.set_local(IgnoreRules::DEFAULTS.split_once('\n').unwrap_or_default().1.as_bytes());
-            rules
-        });
-        RULES.is_ignored(path, false)
-    }
-
-    /// Returns true if a backup has `rule` by default.
-    pub(crate) fn is_default_of_backup(rule: &str) -> bool {
-        NAMELESS.contains(&rule)
-    }
-}
-
 /// Splits the text of a `.sync/ignore` after the default rules that its user has not deleted.
 pub(super) fn split_defaults(text: &[u8]) -> (&[u8], &[u8]) {
-    let mut defaults = IgnoreRules::DEFAULTS.lines().map(str::as_bytes);
+    let mut defaults = DEFAULTS.lines().map(str::as_bytes);
     let has_heading = defaults.clone().next().is_some_and(|heading| text.starts_with(heading));
     let is_default = |line: &&[u8]| has_heading && defaults.any(|default| default == line.trim_ascii_end());
     text.split_at(text.split_inclusive(|byte| *byte == b'\n').take_while(is_default).map(<[u8]>::len).sum())
@@ -89,11 +68,11 @@ pub(super) fn in_original_directory(path: &[u8]) -> Option<(usize, Vec<u8>)> {
     Some((names().take(first).map(|name| name.len() + 1).sum(), [&originals.join(&b'/'), name].concat()))
 }
 
-/// Returns `NAME` for `NAME~` and `NAME.~1~`, which `cp --backup` and `mv --backup` also make of directories.
+/// Returns `NAME` for `NAME~` and `NAME.~VERSION~`, which `cp --backup` and `mv --backup` also make of directories.
 fn without_tilde(name: &[u8]) -> Option<&[u8]> {
     let rest = name.strip_suffix(b"~")?;
-    let digits = rest.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
-    Some(rest[..rest.len() - digits].strip_suffix(b".~").unwrap_or(rest)).filter(|name| !name.is_empty())
+    Some(memchr::memmem::rfind(rest, b".~").filter(|at| *at > 0).map_or(rest, |at| &rest[..at]))
+        .filter(|name| !name.is_empty())
 }
 
 fn originals_of_file(name: &[u8]) -> Vec<Vec<u8>> {

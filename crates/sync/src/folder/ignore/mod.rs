@@ -9,6 +9,7 @@
 //! The rules of `--ignore` and `--gitignore` are *pinned*: the `.syncignore` of the root counts as having them, even if it is missing.
 //! In a repository they also stay on *standby* for later runs, and then apply only while that file is missing.
 
+mod defaults;
 mod editors;
 mod foreign;
 mod link;

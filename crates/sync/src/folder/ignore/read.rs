@@ -9,8 +9,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::matching::{IgnoreRules, Level, RuleFile};
-use super::skips::Skips;
+use super::matching::{IgnoreRules, Level, RuleFile, Skips};
 use super::text::{self, MAX_FILE_BYTES};
 use super::{editors, foreign};
 use crate::folder::{FailedEntry, FileSystem, Kind, Listing, Stat, is_absent};

@@ -1,6 +1,6 @@
 //! The directories whose entries a backup leaves out for `--exclude-caches` and `--one-file-system`.
 
-use super::matching::{Foreign, IgnoreRules, Rank, RuleFile};
+use super::matching::{Foreign, IgnoreRules, Rank, RuleFile, Skips};
 use crate::folder::{FileSystem, Kind};
 use crate::merge::RelPath;
 
@@ -9,12 +9,6 @@ const TAG: &str = "CACHEDIR.TAG";
 const SIGNATURE: &[u8] = b"Signature: 8a477f597d28d172789f06886806bc55";
 /// The flag in `Stat::device` that marks a mount point. A bind mount has the device number of its origin.
 const MOUNT_POINT: u64 = 1 << 63;
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Skips {
-    caches: bool,
-    mounts: bool,
-}
 
 impl Skips {
     pub(super) fn of(pinned: &[String]) -> Self {

@@ -139,7 +139,7 @@ fn copies_of_ignored_file_are_ignored() {
 
 #[test]
 fn backup_omits_the_copies_of_a_secret_but_no_document() {
-    let secrets = ".env~ .env.swn .env.swx .env.~1~ .env.~12~ ..env.un~ ..env.kate-swp #.env# .#.env .env___jb_old___ \
+    let secrets = ".env~ .env.swn .env.swx .env.~1~ .env.~12~ .env.~HEAD~ ..env.un~ ..env.kate-swp #.env# .#.env .env___jb_old___ \
                    .env.bak~ .env.bak.swp secrets~/a secrets.~2~/a d/conf~/key d/key~ d/.key.swp .goutputstream-A1B2C3 \
                    .sync-peer-restore.tmp~";
     let documents = "a~ Live~/a ~$a #1# .a.swp .DS_Store d/conf~/a d/key.bak";
@@ -149,6 +149,8 @@ fn backup_omits_the_copies_of_a_secret_but_no_document() {
         (".syncignore", b"!d/*\n.env\nsecrets/\n/d/conf/key\nkey\n!key.bak\n!/d/conf~/a"),
     ];
     assert_eq!(ignored(&files, &format!("{secrets} {documents}")), secrets);
+    let copies = "d/conf~/key~ d/conf~/.key.swp";
+    assert_eq!(ignored(&[files[0], files[1], (".syncignore", b"/d/conf/key")], copies), copies);
     assert_eq!(ignored(&[files[0], (".syncignore", b"/d/conf/key")], "d/conf~/key d/conf~/a"), "d/conf~/key");
 }
 

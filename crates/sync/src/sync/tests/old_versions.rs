@@ -113,9 +113,9 @@ fn automatic_clean_up_counts_ages_only_up_to_the_trusted_time() {
         engine.keep_old_versions(keep);
         engine.trust_clock_until(trusted);
         if is_by_user {
-            engine.clean(keep, false)
+            engine.clean(keep, false);
         } else {
-            engine.clean_expired()
+            engine.clean_expired();
         }
         net.run(SHORT);
         assert_eq!(stored_bytes(&net), bytes, "{age:?} {is_by_user}");

@@ -46,6 +46,10 @@ pub(super) fn keep(lines: &mut Vec<String>, earlier: &[String], store: Store, so
         }
     }
     kept.extend((kept_from != IgnoreRules::FROM).then(|| IgnoreRules::FROM.to_owned()));
+    // A kept negation must not override a new rule.
+    if kept.iter().any(|line| line.starts_with('!')) {
+        kept.extend(lines.iter().filter(|line| !line.starts_with(['!', '#']) && !earlier.contains(line)).cloned());
+    }
     lines.append(&mut kept);
     options
 }
@@ -86,5 +90,15 @@ mod tests {
                 assert_eq!(found, expected, "{earlier:?}");
             }
         }
+    }
+
+    #[test]
+    fn new_rule_overrides_a_kept_negation() {
+        let mut found = lines("key");
+        keep(&mut found, &lines("*.log|!keep/*"), Store::Link, "/src");
+        assert_eq!(found, lines("key|*.log|!keep/*|key"));
+        let mut next = lines("key");
+        keep(&mut next, &found, Store::Link, "/src");
+        assert_eq!(next, found);
     }
 }
