@@ -63,17 +63,17 @@ impl State {
         let bar = self.shown.get_or_insert_with(|| {
             let bar = ProgressBar::with_draw_target(Some(0), ProgressDrawTarget::stderr());
             let style = ProgressStyle::with_template(
-                "[{bar:20}] {bytes} of {total_bytes}, {bytes_per_sec}, {msg} and {eta} left",
+                "[{wide_bar}] {bytes} of {total_bytes}, {bytes_per_sec}, {msg} and {eta} left",
             );
             bar::show(Some(bar.clone()));
             bar.with_style(style.expect("the template is valid").progress_chars("=> "))
         });
         let all = bar.length().unwrap_or_default().saturating_add(left.bytes.saturating_sub(before.bytes));
-        bar.set_message(counted(files, "file"));
         bar.update(|state| {
             state.set_len(all);
             state.set_pos(all.saturating_sub(bytes));
         });
+        bar.set_message(counted(files, "file"));
     }
 }
 

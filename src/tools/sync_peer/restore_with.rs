@@ -2,21 +2,44 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::Arc;
 
+use netbelt_sync::peer::backup::limits::Limits;
 use netbelt_sync::peer::backup::link::{Link, Route};
 use netbelt_sync::peer::backup::origin::before_last_change;
+use netbelt_sync::peer::compare::Direction;
 use netbelt_sync::peer::home::Home;
 use netbelt_sync::peer::paths::{path_event, put_path};
-use netbelt_sync::peer::with::{Omitted, Outcome, RestoreOptions, Selection, Target, is_root};
+use netbelt_sync::peer::with::{
+    Answer, Omitted, Outcome, Partner, RestoreOptions, Selection, Settings, Target, Terms, is_root,
+};
 use serde_json::json;
 
 use super::args::RemoteProgram;
 use super::progress::Bar;
+use super::synchronise::{self, KEEP_ALL};
 use super::with;
 use crate::command::{Failure, Kind, Output};
 use crate::merge::RelPath;
 use crate::tools::counted;
 use crate::tools::remedies::of_sync;
+
+impl RemoteProgram {
+    /// Returns a partner for a command that only reads `target`.
+    pub(super) async fn reader(
+        &self,
+        dir: &Path,
+        target: &Target,
+        bar: &Bar,
+        output: &Output,
+    ) -> Result<Partner, Failure> {
+        let settings =
+            Settings::of(&synchronise::config(KEEP_ALL), true, Direction::ReceiveOnly, Vec::new(), Limits::default());
+        let decide = Arc::new(|_: &_| Ok(Answer::default()));
+        let terms = Terms { preference: None, is_interactive: false, decide, progress: bar.for_partner() };
+        self.partner(dir, target, settings, terms, output).await
+    }
+}
 
 pub(super) struct Restore<'a> {
     pub(super) selections: Vec<Selection>,
@@ -127,9 +150,10 @@ fn describe(what: Omitted) -> (&'static str, &'static str) {
         Omitted::Group => ("the group and its rights", refused),
         Omitted::Acl => ("the ACL and its rights", "it needs the right group, and a disk with Linux's ACLs"),
         Omitted::ExtendedAttributes => ("extended attributes", "the disk rejects them"),
-        Omitted::Privileges => {
-            ("setuid, setgid or capabilities", "if you trust the backup's owner, restore as root with --allow-setuid")
-        }
+        Omitted::Privileges => (
+            "setuid, setgid or capabilities",
+            "if you trust the backup, add --allow-setuid. Capabilities also need root, and a disk that keeps them",
+        ),
         Omitted::HardLink => ("the hard link", "the disk rejects it, so this is a copy"),
     }
 }

@@ -39,7 +39,7 @@ pub use contents::{
 pub use directory_watches::DirectoryWatches;
 pub use entries::{for_each_entry, has_unique_inode, open_below, rename, search_flags, short_path, status, status_at};
 pub use heritage::{create_unnamed, inherit, link_unnamed, make_directory};
-pub use owner::{Owner, give_new_file, give_new_socket, open_or_create, set_link_owner};
+pub use owner::{Owner, give_new_file, give_new_socket, is_root, open_or_create, set_link_owner};
 pub use tree_watch::{Extent, TreeWatch};
 pub use types::{Event, EventKind, Interest, Status};
 pub use writers::{can_find_writers, have_writers};

@@ -28,14 +28,13 @@ pub struct Owner {
 pub fn set_link_owner(parent: impl AsFd, name: &[u8], user: Option<u32>, group: Option<u32>) -> io::Result<()> {
     let (user, group) = (user.map(Uid::from_raw), group.map(Gid::from_raw));
     #[cfg(target_os = "linux")]
-    {
+    if crate::has_linux_calls() {
         let link = openat(parent, name, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?;
         if FileType::from_raw_mode(fstat(&link)?.st_mode) != FileType::Symlink {
             return Err(io::ErrorKind::InvalidInput.into());
         }
-        Ok(rustix::fs::chownat(link, c"", user, group, AtFlags::EMPTY_PATH)?)
+        return Ok(rustix::fs::chownat(link, c"", user, group, AtFlags::EMPTY_PATH)?);
     }
-    #[cfg(not(target_os = "linux"))]
     Ok(rustix::fs::chownat(parent, name, user, group, AtFlags::SYMLINK_NOFOLLOW)?)
 }
 
@@ -87,7 +86,7 @@ impl Owner {
     }
 }
 
-pub(super) fn is_root() -> bool {
+pub fn is_root() -> bool {
     static IS_ROOT: LazyLock<bool> = LazyLock::new(|| geteuid().is_root());
     *IS_ROOT
 }

@@ -77,7 +77,7 @@ pub fn verify<E: From<Error>>(
     for (path, node) in current() {
         let (before, size) = (left, size_of(&node.entry));
         let mut on_read = |bytes: u64| {
-            progress(Amount { bytes: before.bytes.saturating_sub(bytes.min(size.unwrap_or(0))), ..before })
+            progress(Amount { bytes: before.bytes.saturating_sub(bytes.min(size.unwrap_or(0))), ..before });
         };
         left = Amount {
             files: left.files - u64::from(size.is_some()),

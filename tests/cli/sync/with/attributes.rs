@@ -125,6 +125,8 @@ fn hard_links_are_restored_among_the_files_of_one_restore() {
     assert_eq!(linked(), [true, true, false]);
     assert_eq!(site.run("restore out . --with b").expect(0).stdout, "");
 
+    site.shell("ln -f out/a out/twin");
+    assert_eq!(site.run("restore out . --with b").expect(0).stdout, "twin\n");
     site.shell("ln out/a outside; rm out/z");
     site.run("restore out . --with b").expect(0);
     assert_eq!((linked(), site.files("out")), ([true, true, false], "a d/b twin z".to_owned()));
@@ -143,6 +145,9 @@ fn damaged_list_is_found_and_replaced_by_the_next_run() {
     assert!(site.rights("out", "a").ends_with("/600"));
     site.back_up("");
     site.run("verify b").expect(0);
+
+    site.shell("rm b/.sync/runs.jsonl");
+    site.run("restore unrecorded . --with b").expect(code).expect_stderr(&["left out the owner and the attributes"]);
 }
 
 #[test]
@@ -176,4 +181,30 @@ fn ordinary_user_restores_no_right_for_another_group() {
     let log = site.shell(&format!("{AS_OWNER} ./sync-peer restore out . --with b --allow-setuid 2>&1"));
     assert!(log.contains("left out the group and its rights of a and 1 more path"), "{log}");
     assert_eq!(site.rights("out", "a gone"), "65534:65534/600 65534:65534/755");
+}
+
+#[test]
+fn backup_of_an_ordinary_user_restores_what_only_root_could_read() {
+    let Some(site) = site_of_other_user() else { return };
+    site.shell("mkdir docs/d; echo 1 >docs/d/shadow; chmod 0 docs/d/shadow docs/d; chown 65534 host");
+    site.shell("ln -sf ../../sync-peer host/bin; chown 65534 host/bin");
+    site.set_ssh(
+        &SSH.replace("exec /bin/sh", "exec /usr/bin/setpriv --reuid=65534 --regid=65534 --clear-groups /bin/sh"),
+    );
+    for line in ["once docs --with host:b --send-only", "verify --with host:b", "restore out . --with host:b"] {
+        site.run(line).expect(0);
+    }
+    assert_eq!(site.rights("out", "d d/shadow"), "0:0/0 0:0/0");
+    assert_eq!(site.run("restore out . --with host:b").expect(0).stdout, "");
+}
+
+#[test]
+fn ordinary_user_keeps_the_inherited_group_of_a_web_root() {
+    let Some(site) = site_of_other_user() else { return };
+    site.shell(
+        "mkdir docs/d; echo 1 >docs/d/page; chown -R 65534:4343 docs; chmod 2750 docs docs/d; chmod 640 docs/d/page",
+    );
+    let before = site.rights("docs", ". d d/page");
+    site.shell(&format!("{AS_OWNER} sh -ec './sync-peer once docs --with b --send-only; rm -r docs/*; ./sync-peer restore docs . --with b'"));
+    assert_eq!(site.rights("docs", ". d d/page"), before);
 }

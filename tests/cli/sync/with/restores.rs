@@ -72,9 +72,17 @@ fn runs_ls_and_verify_read_a_remote_backup() {
             ["--with host:b", "host/b"].map(|place| site.run(&format!("{command} {place} --json")).expect(0).stdout);
         assert!(remote == local && !local.is_empty(), "{remote} {local}");
     }
-    assert_eq!(site.run("ls . d --with host:b").expect(0).stdout, site.run("ls host/b d").expect(0).stdout);
+    assert_eq!(site.run("ls d --with host:b").expect(0).stdout, site.run("ls host/b d").expect(0).stdout);
     site.shell("printf x 1<>host/b/a");
     assert!(site.run("verify --with host:b").expect(1).stdout.starts_with("a: "));
     site.run("runs --with host:none").expect(5).expect_stderr(&["not mounted"]);
     site.run("runs").expect(2);
+}
+
+#[test]
+fn replaced_version_stays_private_and_without_setuid() {
+    let site = site_with_backup();
+    site.shell("echo tampered >docs/a; chmod 4755 docs/a");
+    site.run("restore docs a --with host:b").expect(0);
+    assert_eq!(site.path("docs/a.orig").metadata().unwrap().mode() & 0o7777, 0o700);
 }

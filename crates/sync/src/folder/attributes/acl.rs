@@ -1,6 +1,6 @@
 //! The extended attributes in which Linux keeps ACLs: a version of four bytes, and then entries of a tag, permissions and an id.
 
-use super::Id;
+use super::id::Id;
 
 pub(super) const ACCESS: &[u8] = b"system.posix_acl_access";
 const DEFAULT: &[u8] = b"system.posix_acl_default";

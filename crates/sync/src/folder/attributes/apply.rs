@@ -4,21 +4,17 @@ use std::collections::BTreeSet;
 use std::fs::{File, Permissions};
 use std::io;
 use std::os::unix::fs::{PermissionsExt, fchown};
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
-use netbelt_os::folder as os;
+use netbelt_os::folder::{self as os, is_root};
 use rustix::fs::{FileType, XattrFlags, fremovexattr, fsetxattr};
 use serde::Serialize;
 
-use super::{Attributes, Blob, CAPABILITY, SETGID, SETUID, acl};
+use super::acl;
+use super::file::{Attributes, Blob, CAPABILITY, SETGID, SETUID};
 
 /// Stands for a user or group that has no id on this machine.
 pub(crate) const NO_ID: u32 = u32::MAX;
-
-pub fn is_root() -> bool {
-    static IS_ROOT: LazyLock<bool> = LazyLock::new(|| rustix::process::geteuid().is_root());
-    *IS_ROOT
-}
 
 /// What a restored path lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -70,6 +66,14 @@ impl Wanted {
         self.attributes.as_deref().is_none_or(|wanted| is_equal(found, wanted))
     }
 
+    /// Returns true if a new directory in `parent` gets the wanted group and setgid, which a user outside that group could not set.
+    pub(crate) fn is_inherited_from(&self, parent: impl FnOnce() -> Option<Attributes>) -> bool {
+        let wanted = self.attributes.as_ref().filter(|wanted| !is_root() && wanted.special & SETGID != 0);
+        wanted.is_some_and(|wanted| {
+            parent().is_some_and(|parent| parent.special & SETGID != 0 && is_equal(&parent, wanted))
+        })
+    }
+
     /// Changes the owner and the group with `chown`, as far as this process may.
     pub(in crate::folder) fn set_owner(
         &self,
@@ -95,8 +99,15 @@ impl Wanted {
                 .try_for_each(|name| fremovexattr(file, &name.0[..]))?;
             return chmod(acl::narrowed(mode, &[])).map(|()| [Omitted::Attributes].into());
         };
+        // A `chmod` by a user outside the group clears setgid.
+        let finish = |mode: u32, mut omitted: BTreeSet<_>| {
+            chmod(mode)?;
+            omitted.extend((mode & SETGID != 0 && os::status(file)?.mode & SETGID == 0).then_some(Omitted::Group));
+            Ok(omitted)
+        };
         if is_equal(&found, &wanted) {
-            return chmod(mode | wanted.special & 0o7000).map(|()| BTreeSet::new());
+            let mode = mode | wanted.special & 0o7000;
+            return if status.mode == mode { Ok(BTreeSet::new()) } else { finish(mode, BTreeSet::new()) };
         }
         // No state in between may open the file. Setting an extended attribute needs the right to write.
         chmod(status.mode & 0o700 | 0o600)?;
@@ -136,7 +147,6 @@ impl Wanted {
         }
         let acl = wanted.extended.iter().find(|(name, _)| name.0 == acl::ACCESS).map_or(&[][..], |(_, acl)| &acl.0);
         let lost = if omitted.contains(&Omitted::Owner) { SETUID } else { 0 } | if has_group { 0 } else { SETGID };
-        chmod(if is_access_kept { mode } else { acl::narrowed(mode, acl) } | wanted.special & 0o7000 & !lost)?;
-        Ok(omitted)
+        finish(if is_access_kept { mode } else { acl::narrowed(mode, acl) } | wanted.special & 0o7000 & !lost, omitted)
     }
 }

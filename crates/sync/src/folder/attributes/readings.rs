@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
-use super::Attributes;
+use super::file::Attributes;
 use crate::folder::Stat;
 use crate::merge::WallTime;
 
@@ -126,7 +126,7 @@ mod tests {
     fn only_used_readings_survive_and_are_stored() {
         let mut readings = Readings::default();
         (0..3).for_each(|user| {
-            readings.insert(key(user.into()), Attributes { user, ..Attributes::default() }, user == 2)
+            readings.insert(key(user.into()), Attributes { user, ..Attributes::default() }, user == 2);
         });
         readings.get(key(2));
         readings.prune();

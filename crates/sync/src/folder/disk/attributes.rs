@@ -10,7 +10,7 @@ use netbelt_os::folder::{self as os, Status};
 use rustix::fs::{self, AtFlags, FileType, OFlags};
 
 use super::{Disk, stat_of};
-use crate::folder::attributes::{Attributes, FileKey, Omitted, Readings, Wanted};
+use crate::folder::attributes::{Attributes, FileKey, Omitted, Readings, Wanted, bits_to_read};
 use crate::folder::{FileSystem, Stat};
 use crate::merge::RelPath;
 
@@ -38,9 +38,13 @@ impl Disk {
         }
     }
 
+    pub(super) fn stat_for_log(&self, status: Status) -> Stat {
+        stat_of(Status { mode: status.mode | if self.is_source() { bits_to_read(&status) } else { 0 }, ..status })
+    }
+
     /// Notes the owner of a link, and of a directory that may vanish before it is opened.
     pub(super) fn on_status(&self, status: Status) -> Stat {
-        let stat = stat_of(status);
+        let stat = self.stat_for_log(status);
         if matches!(status.kind, FileType::Symlink | FileType::Directory)
             && let Some(mut readings) = self.readings()
             && (status.kind == FileType::Symlink || !readings.has(FileKey::of(&stat)))

@@ -368,7 +368,7 @@ impl FileSystem for Disk {
     }
 
     fn stat_file(&self, file: &File) -> io::Result<Stat> {
-        Ok(stat_of(os::status(file)?))
+        Ok(self.stat_for_log(os::status(file)?))
     }
 
     fn read_at(&self, file: &File, mut buffer: &mut [u8], mut offset: u64) -> io::Result<usize> {

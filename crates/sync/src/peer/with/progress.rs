@@ -1,7 +1,9 @@
 //! The agent reports the work that it has left in lines of its stderr.
 
 use std::io::Write;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use crate::peer::status::Amount;
 
@@ -16,7 +18,7 @@ pub(super) fn reporter() -> impl FnMut(Amount) {
         if was_idle != is_idle || !is_idle && last.is_none_or(|at| at.elapsed() >= INTERVAL) {
             last = Some(Instant::now());
             let line = format!("{PREFIX}{}\n", serde_json::to_string(&left).expect("an amount is JSON"));
-            let _ = std::io::stderr().write_all(line.as_bytes()); // the caller may have ended
+            let _ = netbelt_base::stdio::stderr().write_all(line.as_bytes()); // the caller may have ended
         }
     }
 }

@@ -121,7 +121,7 @@ fn last_run(home: &Home, history: &History, present: &Present, path: &RelPath) -
         let advice =
             last.map(|event| format!(". For the files of the later run, add --at {:.8}", event.id.to_string()));
         let (time, advice) = (format_time(run.time), advice.unwrap_or_default());
-        tracing::warn!("restoring the run of {time}, because a later one was cut or is still running{advice}");
+        tracing::warn!("using the run of {time}, because a later one was cut or is still running{advice}");
     }
     let mut selected = Selected::of_run(&run, end, stored);
     // In a complete run, these files were written after its start.

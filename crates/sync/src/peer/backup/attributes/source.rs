@@ -114,7 +114,7 @@ pub(in crate::peer) fn describe(engine: &Engine<Disk>, sent_events: usize) -> Op
         match found.as_ref().map(|found| &*found.attributes) {
             // Otherwise a user could have the setuid bit of root's file put on a file of their own.
             Some(attributes) if term.is_none() && !entry.is_directory() => {
-                builder.push(path, Some(&attributes.without_privileges()))
+                builder.push(path, Some(&attributes.without_privileges()));
             }
             attributes => builder.push(path, attributes),
         }

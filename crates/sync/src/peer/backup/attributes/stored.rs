@@ -7,7 +7,10 @@ use std::path::PathBuf;
 use std::{fs, io};
 
 use super::{Builder, List, ListId};
+use crate::folder::IgnoreRules;
+use crate::folder::attributes::Attributes;
 use crate::merge::{Entry, History, RelPath};
+use crate::peer::add_rules::pinned;
 use crate::peer::backup::kept;
 use crate::peer::backup::runs::{self, Run};
 use crate::peer::device_names::format_time;
@@ -79,7 +82,11 @@ pub(in crate::peer) fn select(
     versions: &[(RelPath, Entry)],
 ) -> Option<List> {
     let all = LazyCell::new(|| runs::all(home).unwrap_or_default());
-    let latest = run.or_else(|| all.last())?.attributes?;
+    let Some(last) = run.or_else(|| all.last()) else {
+        // No run has ended. Earlier releases pin no such line.
+        return pinned(home).ok()?.iter().any(|line| line == IgnoreRules::BACKUP).then(List::default);
+    };
+    let latest = last.attributes?;
     let load = |id| read(home, id).and_then(|bytes| List::from_bytes(&bytes)).unwrap_or_default();
     let mut lists = BTreeMap::from([(latest, load(latest))]);
     let state = run.and_then(Run::stored);
@@ -117,7 +124,7 @@ pub(in crate::peer) fn select(
             // The run has stored this version, and then got the event of the next one.
             None => {
                 let next = state.as_ref().and_then(|_| lists[&latest].get(path)).filter(|_| !entry.is_directory());
-                builder.push(path, next.map(|it| it.without_privileges()).as_ref());
+                builder.push(path, next.map(Attributes::without_privileges).as_ref());
             }
         }
     }

@@ -3,9 +3,10 @@
 use std::io;
 use std::sync::Arc;
 
+use super::owners;
 use super::plan::Version;
-use super::{RestoreOptions, Selection, owners};
-use crate::folder::attributes::{Blob, Wanted};
+use super::terms::{RestoreOptions, Selection};
+use crate::folder::attributes::{Blob, Wanted, is_root};
 use crate::merge::{Entry, RelPath, WallTime};
 use crate::peer::backup::attributes::List;
 use crate::peer::device_names::format_time;
@@ -67,13 +68,18 @@ impl Listing {
             let attributes = self.list.as_ref()?.position(path).map(|at| Arc::clone(&table[at]));
             Some(Wanted { attributes, allows_privileges: options.allows_privileges })
         };
-        all.extend(self.versions.into_iter().map(|(path, entry)| Version {
-            wanted: wanted(&path),
-            file: self.list.as_ref().and_then(|list| list.file_of(&path).cloned()),
-            is_parent: named.is_below(&path),
-            path,
-            entry,
-        }));
+        for (path, mut entry) in self.versions {
+            let wanted = wanted(&path);
+            let lacking = wanted.as_ref().and_then(|it| it.attributes.as_ref()).map_or(0, |it| it.lacking);
+            match &mut entry {
+                Entry::File { mode, .. } => *mode &= !lacking,
+                // Another user could not fill it.
+                Entry::Directory { mode } if is_root() => *mode &= !lacking,
+                Entry::Directory { .. } | Entry::Symlink { .. } => {}
+            }
+            let file = self.list.as_ref().and_then(|list| list.file_of(&path).cloned());
+            all.push(Version { is_parent: named.is_below(&path), path, entry, wanted, file });
+        }
         Ok(wanted(&RelPath::root()))
     }
 }

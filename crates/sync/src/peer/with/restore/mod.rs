@@ -9,6 +9,7 @@ mod owners;
 mod placing;
 mod plan;
 mod second_writer;
+mod terms;
 mod writer;
 
 use std::collections::BTreeSet;
@@ -29,35 +30,9 @@ use listing::Listing;
 use netbelt_base::ssh::Ssh;
 pub use owners::Owners;
 use plan::{Job, Version};
+pub use terms::{Outcome, RestoreOptions, Selection};
 
 const OUTDATED: &str = "its last version has never arrived in the other directory, so an earlier one was used";
-
-#[derive(Clone)]
-pub struct Selection {
-    pub path: RelPath,
-    pub at: Option<String>,
-    /// Selects the local changes that a mirror has reverted.
-    pub reverted: bool,
-}
-
-#[derive(Clone, Copy, Default)]
-pub struct RestoreOptions {
-    pub is_dry: bool,
-    /// Without it, a name that has another id here is an error.
-    pub owners: Option<Owners>,
-    pub allows_privileges: bool,
-}
-
-pub enum Outcome {
-    /// `kept` is the new name of a replaced version that the other directory lacks.
-    Restored {
-        kept: Option<RelPath>,
-        omitted: BTreeSet<Omitted>,
-    },
-    /// Of the top directory, which has no version.
-    Omitted(BTreeSet<Omitted>),
-    Failed(String),
-}
 
 pub(super) struct Restore<'a> {
     pub(super) root: &'a Path,

@@ -95,6 +95,15 @@ impl<'a> Directory<'a> {
         let _ = self.change(|disk| disk.remove_file(temp)); // the next restore tries again
     }
 
+    /// Makes a replaced version private. It may be a tampered program with setuid, or its directory may have been closed before.
+    fn close(&self, kept: &RelPath) {
+        if let Ok(stat) = self.disk.stat(kept)
+            && (stat.kind == Kind::Directory || stat.kind == Kind::File && stat.links == 1)
+        {
+            let _ = self.disk.set_mode(kept, stat.mode & 0o700); // only its owner can
+        }
+    }
+
     /// Returns the new path. The rules for a file also cover `NAME.orig`, and the default rules cover the numbered names.
     fn move_away(&self, entry: &RelPath) -> io::Result<RelPath> {
         for suffix in [".orig".to_owned()].into_iter().chain((1..1000).map(|number| format!(".~{number}~"))) {
@@ -102,7 +111,11 @@ impl<'a> Directory<'a> {
             let kept = name(&[stem, suffix.as_bytes()].concat())?;
             match self.change(|disk| disk.rename_new(entry, &kept)) {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-                moved => return moved.and_then(|()| self.path.join(kept.name()).map_err(io::Error::other)),
+                moved => {
+                    return moved
+                        .and_then(|()| self.path.join(kept.name()).map_err(io::Error::other))
+                        .inspect(|_| self.close(&kept));
+                }
             }
         }
         Err(io::ErrorKind::AlreadyExists.into())
@@ -166,7 +179,13 @@ impl<'a> Temporary<'a> {
         let (path, wanted) = (&name(job.path.name())?, job.wanted.as_ref());
         let create = |disk: &Disk| match &job.entry {
             Entry::File { .. } => disk.rename_new(temp, path),
-            Entry::Directory { mode } => disk.make_directory(path, if wanted.is_some() { 0o700 } else { *mode }),
+            Entry::Directory { mode } => {
+                let parent = || Some(disk.attributes(&RelPath::root(), false).ok()?.1);
+                disk.make_directory(
+                    path,
+                    if wanted.is_none_or(|it| it.is_inherited_from(parent)) { *mode } else { 0o700 },
+                )
+            }
             Entry::Symlink { target } => disk.make_symlink(path, target),
         };
         let mut kept = None;

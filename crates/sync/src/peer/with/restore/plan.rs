@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::second_writer::MAX_FILE_BYTES;
 use crate::folder::attributes::Wanted;
 use crate::folder::{Disk, FileSystem, IgnoreRules, Kind, Stat};
 use crate::merge::{ContentId, Entry, RelPath};
 use crate::peer::survey::content;
+
+const MAX_SMALL_FILE_BYTES: u64 = 64 << 10;
 
 pub(super) struct Version {
     pub(super) path: RelPath,
@@ -48,7 +49,7 @@ impl Job {
     pub(super) fn is_small_and_new(&self) -> bool {
         self.found.is_none()
             && self.method == Method::Download
-            && matches!(self.entry, Entry::File { size: ..=MAX_FILE_BYTES, .. })
+            && matches!(self.entry, Entry::File { size: ..=MAX_SMALL_FILE_BYTES, .. })
     }
 
     pub(super) fn has_content(&self) -> bool {
@@ -85,7 +86,7 @@ impl Job {
 pub(super) fn plan(disk: Option<&Disk>, named: &BTreeSet<RelPath>, versions: Vec<Version>, uses_git: bool) -> Vec<Job> {
     let (rules, _) = disk.and_then(|disk| IgnoreRules::read(disk).ok()).unwrap_or_default();
     let has_rules = |path: &RelPath| !rules.levels_of(path).is_empty() || uses_git && IgnoreRules::may_be_at(path);
-    let (mut missing, mut candidates) = (None, Vec::new());
+    let (mut missing, mut candidates, mut linked) = (None, Vec::new(), BTreeMap::new());
     for Version { path, entry, wanted, file, is_parent } in versions {
         let disk = disk.filter(|_| missing.as_ref().is_none_or(|directory| !path.is_below(directory)));
         let look = |disk: &Disk| {
@@ -101,8 +102,15 @@ pub(super) fn plan(disk: Option<&Disk>, named: &BTreeSet<RelPath>, versions: Vec
         }
         let mut job = Job { path, entry, wanted, found, method: Method::InPlace };
         job.method = if job.needs_new_file() { Method::Download } else { Method::InPlace };
-        let (is_done, file) =
-            (disk.is_some_and(|disk| job.is_done(disk)), file.filter(|_| job.entry.content().is_some()));
+        let file = file.filter(|_| job.entry.content().is_some());
+        // Two files of the source must not stay one.
+        let is_own = found
+            .filter(|(stat, _)| stat.kind == Kind::File && stat.links > 1 && job.wanted.is_some())
+            .is_none_or(|(stat, _)| {
+                let name = file.as_ref().unwrap_or(&job.path);
+                linked.entry((stat.device, stat.inode)).or_insert_with(|| name.clone()) == name
+            });
+        let is_done = is_own && disk.is_some_and(|disk| job.is_done(disk));
         if !is_done || file.is_some() {
             candidates.push(Candidate { job, file, is_done });
         }

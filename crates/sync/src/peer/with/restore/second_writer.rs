@@ -14,7 +14,6 @@ use crate::folder::{Disk, FileSystem, Hasher};
 use crate::merge::{Entry, RelPath};
 use netbelt_base::threads;
 
-pub(super) const MAX_FILE_BYTES: u64 = 64 << 10;
 /// Fewer files are not worth a thread.
 pub(super) const MIN_FILES: usize = 16;
 const MAX_FILES: usize = 1024;

@@ -6,10 +6,10 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
 
-use super::Outcome;
 use super::placing::{Directory, Temporary, name};
 use super::plan::{Job, Method};
 use super::second_writer::{Batch, MIN_FILES, NewFile, Writing};
+use super::terms::Outcome;
 use crate::folder::attributes::Omitted;
 use crate::folder::{Disk, FileSystem, Hasher, MAX_CHUNK, is_absent};
 use crate::merge::{ContentId, Entry, RelPath};
