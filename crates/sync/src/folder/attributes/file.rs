@@ -63,8 +63,10 @@ impl Attributes {
             Err(error) if [Errno::NOTSUP, Errno::OPNOTSUPP, Errno::NOSYS].contains(&error) => Vec::new(),
             names => names?,
         };
-        // The other names of `system` are views of one file system's own data.
-        let is_kept = |name: &&[u8]| !name.is_empty() && (!name.starts_with(b"system.") || acl::is_acl(name));
+        // These are views of one file system's own data. XFS shows root each ACL a second time.
+        let is_view =
+            |name: &[u8]| name.starts_with(b"system.") && !acl::is_acl(name) || name.starts_with(b"trusted.SGI_ACL_");
+        let is_kept = |name: &&[u8]| !name.is_empty() && !is_view(name);
         let value = |name: &[u8]| read_sized(fgetxattr_query(file, name), |buffer| fgetxattr(file, name, buffer));
         let read = |name: &[u8]| Ok((Blob(name.into()), Blob(value(name)?)));
         let extended = names.split(|byte| *byte == 0).filter(is_kept).map(read).collect::<Result<_, Errno>>()?;
