@@ -67,6 +67,7 @@ impl State {
             );
             bar::show(Some(bar.clone()));
             bar.with_style(style.expect("the template is valid").progress_chars("=> "))
+                .with_message(counted(files, "file"))
         });
         let all = bar.length().unwrap_or_default().saturating_add(left.bytes.saturating_sub(before.bytes));
         bar.update(|state| {

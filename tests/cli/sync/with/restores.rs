@@ -86,3 +86,18 @@ fn replaced_version_stays_private_and_without_setuid() {
     site.run("restore docs a --with host:b").expect(0);
     assert_eq!(site.path("docs/a.orig").metadata().unwrap().mode() & 0o7777, 0o700);
 }
+
+#[test]
+fn backup_restore_and_verify_show_a_bar_only_on_a_terminal() {
+    if !(crate::common::system::has_linux_kernel("script -c") && has(&["script"])) {
+        return;
+    }
+    let site = Site::new();
+    site.shell("mkdir docs; head -c 300000 /dev/urandom >docs/video");
+    for line in ["once docs --with b --send-only --rate 200KiB", "restore out . --with b", "verify b"] {
+        let program = env!("CARGO_BIN_EXE_sync-peer");
+        let screen = site.shell(&format!("TERM=xterm script -qec \"stty cols 100; '{program}' {line}\" /dev/null"));
+        assert!(screen.contains("KiB, ") && screen.contains("1 file and"), "{line}: {screen}");
+        assert!(!site.run(line).expect(0).stderr.contains("1 file and"));
+    }
+}

@@ -63,6 +63,7 @@ impl<'a, O: FnMut(&RelPath, Outcome)> Writer<'a, O> {
 
     pub(super) async fn run(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<()> {
         let mut number = 0;
+        self.advance(0, 0);
         // A new directory has no leftovers.
         let is_new = |job: &&Job| job.found.is_none() && job.entry.is_directory();
         let mut clean = BTreeSet::from_iter(self.jobs.iter().filter(is_new).map(|job| job.path.clone()));
