@@ -58,6 +58,7 @@ class Life:
             (HOME / directory).mkdir(parents=True)
         self.programs = [kind(HOME, self.random.random()) for kind in programs.ALL]
         self.kept: dict[str, Tree] = {}
+        self.was_previous = False
 
     def spend_day(self, number: int) -> None:
         for program in self.programs:
@@ -89,6 +90,7 @@ class Life:
         return tree(RESTORED)
 
     def spend_night(self, number: int, previous: Path | None) -> None:
+        is_upgrade, self.was_previous = self.was_previous and not previous, previous is not None
         busy = [program for program in self.programs if self.random.random() < 0.5 and number < NIGHTS]
         resting = [program for program in self.programs if program not in busy]
         shell.comment(f"night {number}, at work: {' '.join(type(program).__name__ for program in busy)}")
@@ -107,6 +109,7 @@ class Life:
                 return
             assert done.returncode == 0, "the backup has failed"
             warnings = [line for line in done.stderr.splitlines() if not (busy and "vanished before being sent" in line)]
+            warnings = [line for line in warnings if not (is_upgrade and "now closed to other users" in line)]
             assert number == 1 or previous or not warnings, "the backup was not silent"
             self.kept[record["time"]] = self.restore()
             faults = witness.judge(self.kept[record["time"]])

@@ -443,7 +443,7 @@ fn with_host_name(option: &str, name: &str) -> Command {
 /// Runs all seeds, also after a fault, because the first fault ends a life and so hides the others.
 fn live_all(previous: Previous) {
     let old = match std::env::var_os("NETBELT_PREVIOUS") {
-        Some(directory) => Path::new(&directory).join("sync-peer").canonicalize().expect("NETBELT_PREVIOUS has it"),
+        Some(directory) => Path::new(&directory).canonicalize().expect("NETBELT_PREVIOUS exists").join("sync-peer"),
         None if previous == Previous::Nowhere => PathBuf::new(),
         None => return skip("NETBELT_PREVIOUS"),
     };
