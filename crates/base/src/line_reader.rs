@@ -97,3 +97,19 @@ impl<R: AsyncBufRead + Unpin> LineReader<R> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn lines_do_not_depend_on_the_buffer_size(text in "[ab\n]{0,40}", buffer in 1_usize..9) {
+            let line = |line: &str| line.strip_suffix('\n').map_or_else(|| Line::Unterminated(line.into()), |it| Line::Whole(it.into()));
+            let lines = LineReader::new(io::BufReader::with_capacity(buffer, text.as_bytes()), 40);
+            prop_assert_eq!(lines.map(Result::unwrap).collect::<Vec<_>>(), text.split_inclusive('\n').map(line).collect::<Vec<_>>());
+        }
+    }
+}

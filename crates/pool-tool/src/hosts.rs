@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::Read;
 use std::num::NonZeroUsize;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
@@ -12,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use netbelt_base::ssh::{Error, Program};
 
 use super::console::Console;
+use netbelt_base::text;
 use netbelt_cli::escape::harmless;
 use netbelt_cli::{Failure, Kind, OrFail};
 use netbelt_pool::family::MARKS;
@@ -21,7 +20,7 @@ use netbelt_pool::remote::messages::{Base64, Setup};
 use netbelt_pool::runner::workers::Concurrency;
 use netbelt_wire::defaults::MAX_WORKERS;
 
-const MAX_FILE_BYTES: u64 = 1 << 20;
+const MAX_FILE_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(super) struct RemoteArgs {
@@ -158,15 +157,14 @@ fn keep_tilde(dir: PathBuf) -> PathBuf {
 }
 
 fn read_hosts(path: &Path) -> Result<Vec<Login>, Failure> {
-    let (name, mut text) = (path.display(), String::new());
-    File::open(path)
-        .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_string(&mut text))
-        .or_local(|| format!("cannot read the hosts in {name}"))?;
-    if text.len() as u64 > MAX_FILE_BYTES {
-        return Err(Failure::usage(format!("{name} has more than {MAX_FILE_BYTES} bytes, so it is no list of hosts")));
-    }
+    let name = path.display();
+    let unreadable = || format!("cannot read the hosts in {name}");
+    let text = text::read_file(path, MAX_FILE_BYTES).or_local(unreadable)?;
     let mut logins = Vec::new();
-    for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
+    for (number, line) in (1..).zip(text.split(|byte| *byte == b'\n')) {
+        let mut line = line.to_vec();
+        text::trim_returns(&mut line, number).or_local(unreadable)?;
+        let line = &*String::from_utf8_lossy(&line);
         let hosts = line.split_once('#').map_or(line, |(hosts, _comment)| hosts);
         for host in hosts.split(',').filter(|host| !host.trim().is_empty()) {
             logins.push(login(host).map_err(|why| Failure::usage(format!("{name}, line {number}: {why}")))?);

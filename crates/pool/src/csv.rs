@@ -23,6 +23,11 @@ impl Csv {
         Self { reader, delimiter, trims, is_open: false, padded: 0, has_reported_padding: false }
     }
 
+    /// Returns the bytes of the next line that are not in a quoted field.
+    pub(super) fn outside_quotes(&self, line: &[u8]) -> Vec<u8> {
+        unquoted(&[&b"\""[..usize::from(self.is_open)], line].concat()).collect()
+    }
+
     /// Adds a line to the fields of a record. Returns true if the record is complete.
     pub(super) fn read_line(&mut self, mut line: Vec<u8>, fields: &mut Vec<Vec<u8>>) -> bool {
         let carriage_return = line.pop_if(|last| *last == b'\r');
@@ -96,7 +101,7 @@ pub(super) fn check_commas(line: &[u8]) -> Result<bool, String> {
 }
 
 /// Returns the bytes of `text` that are not between double quotes.
-pub(super) fn unquoted(text: &[u8]) -> impl Iterator<Item = u8> {
+fn unquoted(text: &[u8]) -> impl Iterator<Item = u8> {
     let mut is_quoted = false;
     text.iter().copied().filter(move |byte| {
         is_quoted ^= *byte == b'"';

@@ -239,10 +239,18 @@ impl Inputs {
         (self.layout.lines == 1).then(|| self.position.map(|before| before.saturating_add(1)))
     }
 
-    /// Returns `values` with the blanks after commas that were removed, if there were any. Older job logs have this form.
+    /// Returns `values` as older job logs have them: with the blanks after commas, or with the carriage returns of CRLF.
     pub fn untrimmed(&self, values: &[Vec<u8>]) -> Option<Values> {
+        let first = self.first.as_ref()?;
         let padded = |(nth, value): (usize, &Vec<u8>)| [&b" "[..nth.min(1)], value].concat();
-        self.first.as_ref().is_some_and(Rows::trims).then(|| values.iter().enumerate().map(padded).collect())
+        let ended = |(nth, value): (usize, &Vec<u8>)| {
+            [value, &b"\r"[..usize::from(nth % (self.others.len() + 1) == 0)]].concat()
+        };
+        match (first.trims(), first.has_returns) {
+            (true, _) => Some(values.iter().enumerate().map(padded).collect()),
+            (false, true) => Some(values.iter().enumerate().map(ended).collect()),
+            (false, false) => None,
+        }
     }
 
     /// Returns a `Count`, which computes the total number of jobs. Call this only once: a second `Count` reports the total as unknown.

@@ -9,7 +9,7 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 
 use crate::command::{Failure, Kind, OrFail, stdio};
 use crate::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
-use netbelt_base::threads;
+use netbelt_base::{text, threads};
 
 /// The error for an oversized input reports its size. At most this many extra bytes are read to measure that size.
 const MAX_COUNTED: u64 = 1 << 30;
@@ -33,7 +33,8 @@ pub(super) async fn transaction(argument: OsString) -> Result<Vec<u8>, Failure> 
     if argument.as_bytes().trim_ascii_start().starts_with(b"{") {
         return Ok(argument.into_vec());
     }
-    read(argument, "transaction", MAX_TXN_JSON_BYTES).await
+    let bytes = read(argument, "transaction", MAX_TXN_JSON_BYTES).await?;
+    text::decode(&bytes).map_err(|error| Failure::of(Kind::Usage, error).context("the transaction is not JSON"))
 }
 
 /// Reads a file, or stdin for `-`. Uses another thread, so that the runtime's thread can still handle signals.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{BufRead, BufReader};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,8 +17,12 @@ use crate::command::{Failure, Kind, OrFail, Output, args, stdio};
 use crate::tools::key_options::KeyFiles;
 use crate::tools::remedies::code_of;
 use crate::tools::{client, counted};
+use netbelt_base::{line_reader, text};
 use netbelt_client::Error;
 use netbelt_node::admin::restore::{self, OnDone};
+
+/// Far more than the largest value needs.
+const MAX_LINE_BYTES: usize = 64 << 20;
 
 /// Write the keys of a dump, or writes that were rolled back, to the leader
 #[derive(Clone, Debug, clap::Args)]
@@ -74,7 +78,7 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
         if file.as_os_str() == "-" {
             read(stdio::stdin(), Path::new("stdin"), &mut writes)?;
         } else {
-            read(BufReader::new(File::open(file).or_local(|| unreadable(file))?), file, &mut writes)?;
+            read(File::open(file).or_local(|| unreadable(file))?, file, &mut writes)?;
         }
     }
     let client = client::resolved(std::slice::from_ref(&options.node), NAME, &options.keys, None).await?;
@@ -102,15 +106,18 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
     })
 }
 
-fn read(lines: impl BufRead, file: &Path, writes: &mut Writes) -> Result<(), Failure> {
-    for (number, line) in (1..).zip(lines.lines()) {
-        let line = line.or_local(|| unreadable(file))?;
-        if line.trim().is_empty() {
+fn read(from: impl Read, file: &Path, writes: &mut Writes) -> Result<(), Failure> {
+    for (number, line) in (1..).zip(text::Lines::new(from, MAX_LINE_BYTES)) {
+        let bad = |failure: Failure| failure.context(format!("{}, line {number}", file.display()));
+        let line = match line.or_local(|| unreadable(file))? {
+            line_reader::Line::TooLong(_) => return Err(bad(Failure::new(Kind::No, "it is longer than 64 MiB"))),
+            line_reader::Line::Whole(line) | line_reader::Line::Unterminated(line) => line,
+        };
+        if line.trim_ascii().is_empty() {
             continue;
         }
-        let bad = |failure: Failure| failure.context(format!("{}, line {number}", file.display()));
         let Line { key, value, deleted, term, offset, complete } =
-            serde_json::from_str(&line).or_fail(Kind::No).map_err(bad)?;
+            serde_json::from_slice(&line).or_fail(Kind::No).map_err(bad)?;
         let position = (term.unwrap_or(0), offset.unwrap_or(0));
         match key {
             Some(key) if key.is_empty() && deleted => {} // a skip of versions that was rolled back

@@ -1,10 +1,9 @@
 //! The options that add ignore rules.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::{Component, Path, PathBuf};
 
 use clap::Args;
+use netbelt_base::text;
 use netbelt_sync::peer::add_rules::check_lines;
 
 use crate::command::Failure;
@@ -50,10 +49,8 @@ impl IgnoreOptions {
         let mut room = MAX_FILE_BYTES;
         let mut read = |path: &PathBuf| {
             let fail = |why: String| Failure::usage(format!("cannot use --exclude-file {}: {why}", path.display()));
-            let mut text = String::new();
-            let length = File::open(path).and_then(|file| file.take(room as u64 + 1).read_to_string(&mut text));
-            let length = length.map_err(|error| fail(error.to_string()))?;
-            room = room.checked_sub(length).ok_or_else(|| fail("the rules exceed 256 KiB".to_owned()))?;
+            let text = text::read_file(path, MAX_FILE_BYTES).map_err(|error| fail(error.to_string()))?;
+            room = room.checked_sub(text.len()).ok_or_else(|| fail("the rules exceed 256 KiB".to_owned()))?;
             rules_in(&text).map_err(fail)
         };
         Ok(Self { from_files: self.exclude_file.iter().map(&mut read).collect::<Result<_, _>>()?, ..self.clone() })
@@ -88,14 +85,16 @@ impl IgnoreOptions {
     }
 }
 
-fn rules_in(text: &str) -> Result<Vec<String>, String> {
+fn rules_in(text: &[u8]) -> Result<Vec<String>, String> {
     let mut rules = Vec::new();
-    for (line, number) in text.trim_start_matches('\u{feff}').lines().map(str::trim_start).zip(1..) {
-        match line {
-            IgnoreRules::INCLUDE_GIT => rules.push(line.to_owned()),
-            _ if line.contains('\0') => return Err("it is not text in UTF-8".to_owned()),
-            _ if line.is_empty() || line.starts_with('#') => {}
-            _ => rules.push(rule(line).map_err(|why| format!("line {number}: {why}"))?),
+    for (line, number) in text.split(|byte| *byte == b'\n').zip(1..) {
+        let mut line = line.trim_ascii_start().to_vec();
+        text::trim_returns(&mut line, number).map_err(|error| error.to_string())?;
+        match str::from_utf8(&line) {
+            Ok(line @ IgnoreRules::INCLUDE_GIT) => rules.push(line.to_owned()),
+            _ if line.is_empty() || line.starts_with(b"#") => {}
+            Ok(line) => rules.push(rule(line).map_err(|why| format!("line {number}: {why}"))?),
+            Err(_) => return Err(format!("line {number} is not UTF-8")),
         }
     }
     Ok(rules)
@@ -197,7 +196,7 @@ mod tests {
 
     #[test]
     fn file_has_a_rule_on_each_line_that_is_no_comment() {
-        assert_eq!(rules_in("\u{feff}*.o\r\n\n # comment\n  key \n!a.o").unwrap(), ["*.o", "key", "!a.o"]);
-        assert!(rules_in("a\n./b").unwrap_err().starts_with("line 2: "));
+        assert_eq!(rules_in(b"*.o\r\n\n # caf\xe9\n  key \n!a.o").unwrap(), ["*.o", "key", "!a.o"]);
+        assert!(rules_in(b"a\n./b").unwrap_err().starts_with("line 2: "));
     }
 }

@@ -39,9 +39,9 @@ fn nul_separated_jobs_can_contain_newlines() {
 
 #[test]
 fn non_utf8_input_is_reported_in_base64() {
-    let result = run_pool(b"\xff\xfe\n".to_vec(), &["--json", "--", "printf", "%s"]).expect(0);
+    let result = run_pool(b"\xfe\xfe\n".to_vec(), &["--json", "--", "printf", "%s"]).expect(0);
     let (jobs, _) = jobs_and_summary(&result);
-    assert_eq!((&jobs[0]["input_base64"], &jobs[0]["stdout_base64"]), (&"//4=".into(), &"//4=".into()), "{}", jobs[0]);
+    assert_eq!((&jobs[0]["input_base64"], &jobs[0]["stdout_base64"]), (&"/v4=".into(), &"/v4=".into()), "{}", jobs[0]);
     assert!(jobs[0].get("input").is_none() && jobs[0].get("stdout").is_none());
 }
 
@@ -97,12 +97,12 @@ fn job_fails_if_its_command_cannot_be_executed() {
 #[test]
 fn job_fails_if_its_input_is_too_long() {
     // Linux limits an argument to 128 KiB, and worker-pool limits a job to 1 MiB.
-    let input = [b"a\0b\n".to_vec(), vec![b'x'; 200 << 10], b"\n".to_vec(), vec![b'y'; 2 << 20], b"\nlast\n".to_vec()];
+    let input = [vec![b'x'; 200 << 10], b"\na\0b\n".to_vec(), vec![b'y'; 2 << 20], b"\nlast\n".to_vec()];
     let result = run_pool(input.concat(), &["--json", "--", "echo"]).expect(1);
     let (jobs, summary) = jobs_and_summary(&result);
     let errors: Vec<_> = jobs.iter().map(|job| job["error"].as_str().unwrap_or_default()).collect();
-    assert!(errors[0].contains("NUL") && errors[0].contains("-0"), "{}", errors[0]);
-    assert!(errors[1].contains("too long for an argument"), "{}", errors[1]);
+    assert!(errors[1].contains("NUL") && errors[1].contains("-0"), "{}", errors[1]);
+    assert!(errors[0].contains("too long for an argument"), "{}", errors[0]);
     assert!(errors[2].contains("line 3") && errors[2].contains("1048576"), "{}", errors[2]);
     assert_eq!((&jobs[3]["stdout"], &summary["ok"]), (&"last\n".into(), &1.into()));
 }

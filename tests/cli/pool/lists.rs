@@ -10,7 +10,7 @@ fn printed(jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> ProcessResult {
 fn blank_lines_are_skipped_by_default() {
     let list = "\na\n \t\r\nb\n\n";
     assert_eq!(printed(list, &[]).expect(0).stdout, "<a><b>");
-    assert_eq!(printed(list, &["--keep-blank"]).expect(0).stdout, "<><a>< \t\r><b><>");
+    assert_eq!(printed(list, &["--keep-blank"]).expect(0).stdout, "<><a>< \t><b><>");
     assert_eq!(printed(list, &["-n", "0"]).expect(0).stdout, "<>".repeat(5));
     assert_eq!(printed("a\0\0", &["-0"]).expect(0).stdout, "<a><>");
     assert_eq!(run_pool("", &["printf", "<%s>", ":::", ""]).expect(0).stdout, "<>");
@@ -25,29 +25,25 @@ fn failure_percentage_ignores_blank_input_lines() {
 }
 
 #[test]
-fn byte_order_mark_is_not_a_part_of_the_first_job() {
-    assert_eq!(printed("\u{feff}a\nb\n", &[]).expect(0).stdout, "<a><b>");
+fn saved_list_gives_the_jobs_of_the_clean_one() {
+    let utf16 = |unit: fn(u16) -> [u8; 2]| "\u{feff}a\r\né\r\n".encode_utf16().flat_map(unit).collect();
+    let joined = "\u{feff}a\n\u{feff}é\n".into();
+    for list in [Vec::from("a\r\né\r\n"), joined, utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+        for arguments in [&[][..], &["--csv"]] {
+            let result = printed(list.clone(), arguments).expect(0);
+            assert_eq!((&*result.stdout, &*result.stderr), ("<a><é>", ""), "{list:?}");
+        }
+    }
+    assert_eq!(printed("\u{feff}a\r\0", &["-0"]).expect(0).stdout, "<\u{feff}a\r>");
 }
 
 #[test]
-fn utf16_input_is_rejected_before_any_job_runs() {
-    for (mark, bytes) in
-        [("\u{feff}", u16::to_le_bytes as fn(_) -> _), ("\u{feff}", u16::to_be_bytes), ("", u16::to_le_bytes)]
-    {
-        let list: Vec<_> = format!("{mark}one\r\ntwo\r\n").encode_utf16().flat_map(bytes).collect();
-        let result = printed(list, &[]).expect(6).expect_stderr(&["the text is UTF-16", "iconv -f UTF-16"]);
-        assert!(result.stdout.is_empty() && !result.stderr.contains("-0"), "{result:?}");
+fn list_in_a_doubtful_form_is_refused_before_any_job_runs() {
+    let nul = ["UTF-16 without a byte-order mark", "use -0"];
+    for (list, cause) in [("a\0\n\0", &nul[..]), ("a\0b\0", &nul), ("a\rb\r\n", &["carriage return alone"])] {
+        assert_eq!(printed(list, &[]).expect(6).expect_stderr(cause).stdout, "");
     }
-    printed("a\0b\0", &[]).expect(1).expect_stderr(&["use -0"]);
-}
-
-#[test]
-fn pool_warns_once_about_carriage_returns() {
-    let result = printed("a\r\nb\r\n", &[]).expect(0).expect_stderr(&["job 1 ends with a carriage return", "tr -d"]);
-    assert_eq!((result.stdout.as_str(), result.stderr.lines().count()), ("<a\r><b\r>", 1));
-    for arguments in [&["--csv"][..], &["--colsep", ","], &["--quiet"]] {
-        assert_eq!(printed("a\r\n", arguments).expect(0).stderr, "", "{arguments:?}");
-    }
+    printed("a\nb\rc\r", &[]).expect(6).expect_stderr(&["line 2 ends with a carriage return alone"]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -15,10 +15,10 @@ use super::key::{Key, KeyError};
 use super::keyring::{Keyring, Node};
 use super::leaves::alternative_name;
 use netbelt_base::interfaces::own_addresses;
-use netbelt_base::threads;
+use netbelt_base::{text, threads};
 
 /// Maximum size of a key file. One key has about 1 KiB.
-const MAX_FILE_BYTES: u64 = 64 << 10;
+const MAX_FILE_BYTES: usize = 64 << 10;
 /// Time limit for reading a key file in a reload. A named pipe or a network disk can block.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Directories in which Docker, Kubernetes and systemd provide secrets. They control the access themselves, and set their own file modes.
@@ -67,9 +67,9 @@ impl Key {
     /// Reads the keys of a key file. Fails if other users can read or change it.
     pub fn read_file(path: &Path) -> Result<Vec<Self>, KeyFileError> {
         let unreadable = |source| KeyFileError::Io { path: path.to_owned(), source };
-        let (file, mut text) = (File::open(path).map_err(unreadable)?, Vec::new());
+        let file = File::open(path).map_err(unreadable)?;
         let mode = file.metadata().map_err(unreadable)?.permissions().mode() & 0o777;
-        file.take(MAX_FILE_BYTES).read_to_end(&mut text).map_err(unreadable)?;
+        let text = text::read(file, MAX_FILE_BYTES).map_err(unreadable)?;
         let keys = Self::parse_all(&text).map_err(|source| KeyFileError::Invalid { path: path.to_owned(), source })?;
         let is_secret = path.canonicalize().is_ok_and(|path| SECRET_DIRS.iter().any(|dir| path.starts_with(dir)));
         if mode & 0o066 != 0 && !is_secret {

@@ -1,6 +1,6 @@
 //! The key of an owner. Only this key can change the named values that it has signed.
 
-use std::fs::{self, DirBuilder};
+use std::fs::DirBuilder;
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
@@ -12,6 +12,9 @@ use netbelt_base::atomic_file::{AtomicFile, dir_of};
 use netbelt_protocols::dht::name;
 use netbelt_protocols::wire::hex;
 
+/// Maximum size of a key file. The key has 64 digits.
+const MAX_FILE_BYTES: usize = 4096;
+
 /// Returns a new random key.
 pub fn generate() -> Result<SigningKey, Error> {
     let (mut seed, doing) = ([0; 32], "create a key: the system provides no random numbers");
@@ -21,8 +24,8 @@ pub fn generate() -> Result<SigningKey, Error> {
 
 /// Reads the key file. Returns `None` if the file does not exist.
 pub fn read(path: &Path) -> Result<Option<SigningKey>, Error> {
-    let text = match fs::read_to_string(path) {
-        Ok(text) => text,
+    let text = match netbelt_base::text::read_file(path, MAX_FILE_BYTES) {
+        Ok(text) => String::from_utf8_lossy(&text).into_owned(),
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(Error::file("read the key file", path)(error)),
     };

@@ -1,17 +1,15 @@
 //! Connects to a queue, and adds the server and a remedy to its errors.
 
-use std::fs::File;
-use std::io::Read;
-
 use super::args::Address;
 use netbelt_base::helpers::counted;
+use netbelt_base::text;
 use netbelt_cli::signals::Signals;
 use netbelt_cli::{Code, Failure, Kind, OrFail};
 use netbelt_pool::queue::error::Error;
 use netbelt_pool::queue::server::Queue;
 use netbelt_pool::queue::submit::SubmitError;
 
-const MAX_CREDS_BYTES: u64 = 1 << 20;
+const MAX_CREDS_BYTES: usize = 1 << 20;
 
 /// Returns the value of `command`, or the number of the signal that has stopped it.
 pub(super) async fn until_signal<T>(
@@ -27,7 +25,7 @@ pub(super) async fn until_signal<T>(
 impl Address {
     pub(super) async fn connect(&self) -> Result<Queue, Failure> {
         let creds = self.creds.as_ref().map(|path| {
-            let text = File::open(path).and_then(|file| std::io::read_to_string(file.take(MAX_CREDS_BYTES)));
+            let text = text::read_file(path, MAX_CREDS_BYTES).map(|text| String::from_utf8_lossy(&text).into_owned());
             text.or_local(|| format!("cannot read --creds {}", path.display()))
         });
         self.explain(Queue::connect(&self.url, creds.transpose()?).await)

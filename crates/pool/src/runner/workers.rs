@@ -1,7 +1,7 @@
 //! The number of concurrent jobs, and the file that changes it while they run.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -10,6 +10,9 @@ use std::thread::available_parallelism;
 use crate::files;
 use crate::size::Size;
 use netbelt_wire::defaults::MAX_WORKERS;
+
+/// Maximum size of a file with the number of workers.
+const MAX_FILE_BYTES: usize = 4096;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it must be a number from 1 to {MAX_WORKERS}, or a percentage of the processors such as 200%")]
@@ -107,10 +110,8 @@ impl WorkersFile {
     }
 }
 
-/// Reads the first 64 bytes of the file, which is enough for a number, and trims whitespace.
 fn read(path: &Path) -> io::Result<String> {
-    let mut text = Vec::new();
-    files::opening(|| File::open(path))?.take(64).read_to_end(&mut text)?;
+    let text = netbelt_base::text::read(files::opening(|| File::open(path))?, MAX_FILE_BYTES)?;
     Ok(String::from_utf8_lossy(&text).trim().to_owned())
 }
 

@@ -17,9 +17,13 @@ use crate::dht::handle::{NodeHandle, Notice, Observer, run_all};
 use crate::dht::put::COPIES;
 use netbelt_base::address::resolve;
 use netbelt_base::helpers::counted;
+use netbelt_base::line_reader::Line;
+use netbelt_base::text;
 use netbelt_protocols::dht::record::{self, Value};
 use netbelt_protocols::kademlia::{Id, Item, LIFETIME, Search, Store};
 
+/// An item has at most 1,000 bytes, so a longer line is invalid.
+const MAX_LINE_BYTES: usize = 64 << 10;
 const MIN_RENEWAL: Duration = Duration::from_millis(250);
 /// Time that a node on loopback gets to join, before its client takes over.
 const LOOPBACK_JOIN: Duration = Duration::from_secs(1);
@@ -28,10 +32,18 @@ const DHT_RENEWAL_RETRY: Duration = Duration::from_secs(60);
 
 /// Reads the items in a file, and reports each invalid line.
 pub(super) fn read(path: &Path, observer: &Observer) -> Result<Vec<Item>, Error> {
-    let text = std::fs::read_to_string(path).map_err(Error::file("read", path))?;
-    let lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
-    let item = |(number, line)| record::item(line).map_err(|why| observer(Notice::KeptInvalid(number, why))).ok();
-    Ok(lines.filter_map(item).collect())
+    let read = || {
+        let mut items = Vec::new();
+        for (number, line) in (1..).zip(text::Lines::new(File::open(path)?, MAX_LINE_BYTES)) {
+            let (Line::Whole(line) | Line::Unterminated(line) | Line::TooLong(line)) = line?;
+            match String::from_utf8(line).map_err(io::Error::other)?.trim() {
+                "" => {}
+                line => items.extend(record::item(line).map_err(|why| observer(Notice::KeptInvalid(number, why)))),
+            }
+        }
+        io::Result::Ok(items)
+    };
+    read().map_err(Error::file("read", path))
 }
 
 /// Appends items to a file, one per line. A failed write is rolled back.

@@ -1,10 +1,10 @@
 //! Reads certificates and private keys in PEM.
 
 use std::fmt::Display;
-use std::fs::File;
-use std::io::Read;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use netbelt_base::text;
 use netbelt_client::tls::ciphers::provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -14,7 +14,6 @@ use super::certificate::Certificate;
 
 /// A system's bundle of public CAs has about 200 KiB.
 const MAX_FILE_BYTES: usize = 4 << 20;
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot use {}: {why}", path.display())]
@@ -37,12 +36,11 @@ pub(super) struct PemFile {
 
 impl PemFile {
     pub(super) fn read(path: &Path) -> Result<Self, FileError> {
-        let mut text = Vec::new();
-        let size = File::open(path).and_then(|file| file.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut text));
-        if size.map_err(|error| FileError::new(path, error))? > MAX_FILE_BYTES {
-            return Err(FileError::new(path, format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20)));
-        }
-        Ok(Self { path: path.to_owned(), text: text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&text).to_vec() })
+        let text = text::read_file(path, MAX_FILE_BYTES).map_err(|error| match error.kind() {
+            ErrorKind::InvalidData => FileError::new(path, format!("it is not in PEM: {error}")),
+            _ => FileError::new(path, error),
+        })?;
+        Ok(Self { path: path.to_owned(), text })
     }
 
     pub(super) fn error(&self, why: impl Display) -> FileError {

@@ -115,7 +115,7 @@ impl Place<'_> {
             }
             Ok(_) | Err(_) => {
                 let bytes = fs::read(&path).map_err(|error| fail(&error))?;
-                text::decode(bytes).map(Some).ok_or_else(|| fail(&"it is not text in UTF-8 or UTF-16"))
+                text::decode(&bytes).map(Some).map_err(|why| fail(&why))
             }
         }
     }

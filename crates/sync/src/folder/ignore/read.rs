@@ -267,7 +267,7 @@ fn follow<F: FileSystem>(disk: &F, first: &RelPath, level: &mut Level) -> Result
             }
             Kind::File => {
                 let bytes = read(disk, &path, stat.size).map_err(|error| fail(error.to_string()))?;
-                let text = text::decode(bytes).ok_or_else(|| fail("it is not text in UTF-8 or UTF-16".to_owned()))?;
+                let text = text::decode(&bytes).map_err(fail)?;
                 level.files.push(RuleFile::new(path, text));
                 return Ok(());
             }
@@ -327,7 +327,8 @@ pub(crate) fn remembered<F: FileSystem>(disk: &F) -> io::Result<Vec<Remembered>>
     };
     let next = || {
         let (directory, file, text) = (path(&mut bytes)?, path(&mut bytes)?, take_sized(&mut bytes).ok()?);
-        Some((directory, RuleFile::new(file, text.into()), bytes.try_get_u8().ok()? == 1))
+        let text = netbelt_base::text::decode(&text).ok()?; // the record can have byte-order marks
+        Some((directory, RuleFile::new(file, text), bytes.try_get_u8().ok()? == 1))
     };
     Ok(std::iter::from_fn(next).collect())
 }

@@ -47,17 +47,18 @@ fn local_rules_override_shared_rules_and_are_named() {
 fn rules_apply_in_every_encoding_and_line_end() {
     let text = "*.o\r\n.env\r\nschlüssel\r\n";
     let wide = |bom: &str, unit: fn(u16) -> [u8; 2]| format!("{bom}{text}").encode_utf16().flat_map(unit).collect();
-    let forms: [Vec<u8>; 9] = [
+    let forms: [Vec<u8>; _] = [
         text.into(),
         format!("\u{feff}{text}").into(),
         text.replace('\n', "").into(),
         "*.o \t\n\u{feff}.env\rschlüssel".into(),
-        text.chars().map(|char| char as u8).collect(),
+        [b"# caf\xe9\n", text.as_bytes()].concat(),
         wide("\u{feff}", u16::to_le_bytes),
         wide("\u{feff}", u16::to_be_bytes),
-        wide("", u16::to_le_bytes),
-        wide("", u16::to_be_bytes),
     ];
+    for doubtful in [wide("", u16::to_le_bytes), text.chars().map(|char| char as u8).collect()] {
+        assert!(super::text::decode(&doubtful).is_err(), "{doubtful:?}");
+    }
     for form in forms {
         assert_eq!(ignored(&[(".syncignore", &form)], "a.o a .env schlüssel"), "a.o .env schlüssel", "{form:?}");
     }

@@ -32,12 +32,11 @@ impl ByteSet {
 
 impl Rule {
     fn new(line: &[u8]) -> Option<Self> {
-        let line = without_trailing_spaces(line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line));
+        let line = without_trailing_spaces(line);
         if line.starts_with(b"#") {
             return None;
         }
-        let latin1 = || line.iter().copied().map(char::from).collect();
-        let text = str::from_utf8(line).map_or_else(|_| latin1(), str::to_owned);
+        let text = String::from_utf8_lossy(line).into_owned();
         let mut readings = vec![Pattern::from_bytes(line)?];
         let trimmed = if text.ends_with("\\ ") {
             &text
@@ -121,7 +120,6 @@ pub(super) fn parse(text: &[u8]) -> Vec<Rule> {
 }
 
 pub(super) fn lines(text: &[u8]) -> impl DoubleEndedIterator<Item = &[u8]> {
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
     text.split(|byte| matches!(byte, b'\n' | b'\r')).map(without_trailing_spaces)
 }
 
@@ -169,20 +167,12 @@ fn first_group(line: &str) -> Option<Vec<usize>> {
     None
 }
 
-/// Converts UTF-16 to UTF-8, and leaves other encodings as they are. Returns `None` for a file that is not text in one encoding, such as
-/// UTF-8 to which PowerShell has appended UTF-16.
-pub(super) fn decode(bytes: Vec<u8>) -> Option<Vec<u8>> {
-    let (pairs, odd) = bytes.as_chunks::<2>();
-    let is_narrow = |high: usize| pairs.iter().all(|pair| pair[high] == 0);
-    let unit = match bytes[..] {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ if !bytes.contains(&0) => return Some(bytes),
-        _ if is_narrow(1) => u16::from_le_bytes,
-        _ if is_narrow(0) => u16::from_be_bytes,
-        _ => return None,
-    };
-    let text = String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<_>>()).ok()?;
-    let has_narrow_line = bytes.ends_with(b"\n") && !text.ends_with('\n');
-    (odd.is_empty() && !has_narrow_line && !text.contains('\0')).then(|| text.into_bytes())
+/// Returns the text of a file. Fails if a rule is not UTF-8, because it would not match the name that the user sees.
+pub(super) fn decode(bytes: &[u8]) -> Result<Vec<u8>, String> {
+    let text = netbelt_base::text::decode(bytes).map_err(|error| error.to_string())?;
+    let unreadable = lines(&text).find(|line| !line.starts_with(b"#") && str::from_utf8(line).is_err());
+    match unreadable.map(|rule| rule.escape_ascii().to_string()) {
+        Some(rule) => Err(format!("the rule {rule} is not UTF-8")),
+        None => Ok(text),
+    }
 }

@@ -75,7 +75,8 @@ impl ConfigFile {
         if bytes.len() > MAX_FILE_BYTES {
             return Err(format!("{name} is too large for a configuration file, which has at most 1 MiB"));
         }
-        let entries = yaml::parse(bytes).map_err(|why| format!("{name}, {why}"))?;
+        let text = netbelt_base::text::decode(bytes).map_err(|why| format!("{name}: {why}. Save the file as UTF-8"))?;
+        let entries = yaml::parse(&text).map_err(|why| format!("{name}, {why}"))?;
         let mut file = Self { name: name.to_owned(), ..Self::default() };
         if entries.is_empty() {
             file.warnings.push(format!("{name} has no settings"));

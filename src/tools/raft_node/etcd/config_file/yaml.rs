@@ -65,18 +65,8 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Entry>, Invalid> {
     }
 }
 
-/// Accepts UTF-8, and UTF-16 with a byte order mark.
 fn decode(bytes: &[u8]) -> Result<String, Invalid> {
-    let utf16 = |units: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = units.chunks(2).map(|pair| pair.try_into().map_or(0, unit));
-        char::decode_utf16(units).map(|character| character.unwrap_or('\0')).collect()
-    };
-    let text: String = match bytes {
-        [0xff, 0xfe, units @ ..] => utf16(units, u16::from_le_bytes),
-        [0xfe, 0xff, units @ ..] => utf16(units, u16::from_be_bytes),
-        // A comment can be in any encoding.
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8_lossy(rest).into_owned(),
-    };
+    let text = String::from_utf8_lossy(bytes).into_owned(); // a comment can be in any encoding
     match text.find(|character: char| character.is_control() && !matches!(character, '\t' | '\r' | '\n')) {
         Some(at) => Err(Invalid {
             line: text[..at].matches('\n').count() + 1,
