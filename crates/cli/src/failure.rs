@@ -38,7 +38,7 @@ pub enum Kind {
         /// The exit code of the child, and of the tool.
         code: u8,
     },
-    /// The reader of stdout has closed the pipe.
+    /// The reader of stdout has closed the pipe before the work was done.
     ClosedPipe,
 }
 
@@ -46,13 +46,13 @@ impl Kind {
     /// Returns the exit code.
     pub const fn code(self) -> u8 {
         match self {
-            Self::ClosedPipe => 0,
             Self::No => 1,
             Self::Usage => 2,
             Self::Unreachable | Self::Refused | Self::NameNotFound | Self::NoLeader => 3,
             Self::Peer | Self::Closed => 5,
             Self::Local => 6,
             Self::Deadline => 124,
+            Self::ClosedPipe => 141,
             Self::Interrupted { signal } => 128 + signal,
             Self::Command { code } => code,
         }

@@ -16,6 +16,8 @@ const BATCH_BYTES: usize = 64 << 10;
 pub struct Output {
     json: bool,
     stream: Stream,
+    /// True if results are dropped once stdout is closed.
+    is_past_close: bool,
 }
 
 /// Destination of the result lines.
@@ -31,7 +33,15 @@ pub enum Stream {
 impl Output {
     #[doc(hidden)]
     pub const fn new(json: bool) -> Self {
-        Self { json, stream: Stream::Stdout }
+        Self { json, stream: Stream::Stdout, is_past_close: false }
+    }
+
+    /// Returns an `Output` that drops results once stdout is closed, so that the work ends and decides the exit code. Raw bytes still
+    /// fail, because they are the work.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn past_close(&self) -> Self {
+        Self { is_past_close: true, ..*self }
     }
 
     /// Returns an `Output` that keeps stdout free for a child process. Text goes to stderr, or is discarded if `quiet` is true. JSON lines
@@ -44,7 +54,7 @@ impl Output {
             (false, true) => Stream::Nowhere,
             (false, false) => Stream::Stderr,
         };
-        Self { json: self.json, stream }
+        Self { stream, ..*self }
     }
 
     #[doc(hidden)]
@@ -85,23 +95,30 @@ impl Output {
             lines += &if self.json { json(&result).to_string() } else { text(&result) };
             lines.push('\n');
             if lines.len() >= BATCH_BYTES {
-                self.bytes(lines.as_bytes())?;
+                self.text(&lines)?;
                 lines.clear();
             }
         }
-        self.bytes(lines.as_bytes())
+        self.text(&lines)
     }
 
     /// Prints `line` unchanged, followed by a newline.
     #[doc(hidden)]
     pub fn line(&self, line: &str) -> Result<(), Failure> {
         match self.stream {
-            Stream::Stdout => self.bytes(format!("{line}\n").as_bytes()),
+            Stream::Stdout => self.text(&format!("{line}\n")),
             Stream::Stderr => {
                 let _ = stdio::stderr().write_all(format!("{line}\n").as_bytes()); // a failure of stderr cannot be reported
                 Ok(())
             }
             Stream::Nowhere => Ok(()),
+        }
+    }
+
+    fn text(&self, text: &str) -> Result<(), Failure> {
+        match self.bytes(text.as_bytes()) {
+            Err(Failure { kind: Kind::ClosedPipe, .. }) if self.is_past_close => Ok(()),
+            written => written,
         }
     }
 

@@ -38,6 +38,7 @@ impl Tool for Invocation {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
+        let output = &if matches!(self.action, Action::Serve(_)) { output.clone() } else { output.past_close() };
         match self.action {
             Action::Serve(args) => serve::run(*args, output).await,
             Action::Keygen(options) => keygen::run(&options, output),

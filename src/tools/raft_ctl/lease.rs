@@ -65,6 +65,12 @@ enum Action {
     },
 }
 
+impl Options {
+    pub(super) const fn is_endless(&self) -> bool {
+        matches!(self.action, Action::KeepAlive { once: false, .. })
+    }
+}
+
 pub(super) async fn run(mut client: Client, options: &Options, output: &Output) -> Result<(), Failure> {
     client.stale = matches!(options.action, Action::Show { stale: true, .. } | Action::List { stale: true });
     let mut renewals = 0;

@@ -26,7 +26,7 @@ use netbelt_client::{Client, Error, Status, Statuses};
 pub(super) struct Options {
     /// Update the table until interrupted
     #[arg(long)]
-    watch: bool,
+    pub(super) watch: bool,
     /// Interval of --watch, at least 10ms [default: 1s]
     #[arg(long, value_name = "DURATION", requires = "watch", value_parser = interval)]
     interval: Option<Duration>,

@@ -32,7 +32,12 @@ impl Tool for Invocation {
         &self.common
     }
 
+    fn only_prints(&self) -> bool {
+        matches!(self.action, Action::Dump(_))
+    }
+
     async fn run(self, output: &Output) -> Result<(), Failure> {
+        let output = &if matches!(self.action, Action::Serve(_)) { output.clone() } else { output.past_close() };
         match self.action {
             Action::Serve(args) => serve::run(*args, output).await,
             Action::Keygen(options) => keygen::run(&options, output),

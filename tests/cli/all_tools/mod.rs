@@ -1,5 +1,6 @@
 //! Tests of what several tools share.
 
+mod closed_stdout;
 mod completion;
 mod contract;
 mod conventions;
@@ -14,6 +15,7 @@ mod old_peers;
 mod orphans;
 mod portable;
 mod probes;
+mod saved_files;
 mod script_portability;
 mod servers;
 mod stdio;

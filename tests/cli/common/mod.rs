@@ -413,6 +413,13 @@ impl Process {
         signal(self.pid(), name);
     }
 
+    /// Sends a signal that the process has already handled once, so late that it is no copy of the first.
+    #[expect(clippy::disallowed_methods, reason = "the tools drop the same signal for 100 ms")]
+    pub(crate) fn signal_again(&self, name: &str) {
+        std::thread::sleep(Duration::from_millis(110));
+        self.signal(name);
+    }
+
     /// Waits until the process has exited and all its output has been read.
     #[track_caller]
     pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {

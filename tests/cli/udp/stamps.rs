@@ -236,7 +236,7 @@ fn interrupted_sender_reports_datagram_count_to_listener() {
     assert_eq!(counts_per_run, expected);
 }
 
-/// `timeout -s INT` sends a second signal, which ends the process during the final datagrams.
+/// A second signal ends the process during the final datagrams.
 #[test]
 fn summary_precedes_the_final_datagrams() {
     let receiver = client("127.0.0.1:0");

@@ -117,6 +117,7 @@ impl Tool for Args {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
+        let output = &output.past_close();
         let Command::Snapshot(action) = self.command;
         match action {
             Action::Restore(options) => signals::interruptible(restore(options.into_plan()?, output)).await,
