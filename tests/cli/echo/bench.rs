@@ -273,7 +273,7 @@ fn benchmark_exits_quietly_when_stdout_is_closed() {
         bench.signal("USR1");
         if bench.has_exited() { Ok(()) } else { Err("it runs") }
     });
-    assert_eq!(bench.wait_for_exit().code(), Some(0));
+    assert_eq!(bench.wait_for_exit().code(), Some(141));
     assert_eq!(bench.err.text(), "");
 }
 

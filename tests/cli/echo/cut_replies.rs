@@ -1,7 +1,7 @@
 //! Tests the faults that cut replies, their switch, and how `send` reports a cut reply.
 
 use std::io::{ErrorKind, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use super::{assert_echoes, dial, echo, random_bytes, read_bytes, reset, serving};
@@ -46,18 +46,63 @@ fn with_and_without_target(faults: &[&str], test: impl Fn(&Server)) {
 
 #[test]
 fn keep_open_sends_no_fin_and_ends_when_server_closes() {
-    for ends_input in [true, false] {
-        let (mut client, mut stdin, mut server) = sending("--no-echo --keep-open --timeout 1h");
-        stdin.write_all(b"GET").unwrap();
-        let _stdin = (!ends_input).then_some(stdin);
-        assert_eq!(read_bytes(&server, 3), b"GET");
-        assert_silent(&server);
-        server.write_all(b"OK").unwrap();
-        drop(server);
-        assert_eq!(client.wait_for_exit().code(), Some(0));
-        assert_eq!(client.out.text(), "OK");
-        assert_eq!(client.err.text().contains("before the end of stdin"), !ends_input);
+    let (mut client, mut stdin, mut server) = sending("--no-echo --keep-open --timeout 1h");
+    stdin.write_all(b"GET").unwrap();
+    drop(stdin);
+    assert_eq!(read_bytes(&server, 3), b"GET");
+    assert_silent(&server);
+    server.write_all(b"OK").unwrap();
+    drop(server);
+    assert_eq!(client.wait_for_exit().code(), Some(0));
+    assert_eq!((&*client.out.text(), &*client.err.text()), ("OK", ""));
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "the wait is what the test is about")]
+fn paused_pipe_is_delivered_after_the_server_has_half_closed() {
+    let (mut client, mut stdin, server) = sending("--no-echo --keep-open --timeout 1h");
+    server.shutdown(Shutdown::Write).unwrap();
+    std::thread::sleep(Duration::from_millis(1500)); // longer than the wait for a terminal
+    stdin.write_all(b"late").unwrap();
+    drop(stdin);
+    assert_eq!(read_bytes(&server, 4), b"late");
+    assert_eq!(client.wait_for_exit().code(), Some(0));
+}
+
+#[test]
+fn pipe_that_outlasts_the_connection_fails() {
+    let (mut client, _stdin, server) = sending("--no-echo --keep-open --timeout 200ms");
+    drop(server);
+    assert_eq!(client.wait_for_exit().code(), Some(5));
+    client.err.line_with("stdin did not end within 200ms");
+}
+
+#[test]
+fn silence_ends_a_reply_only_with_the_option_timeout() {
+    let started = [("", 124), ("--timeout 5s", 0)].map(|(option, code)| {
+        let (client, _, mut server) = sending(&format!("GET --no-echo --keep-open {option}"));
+        server.write_all(b"half\n").unwrap();
+        (client, server, code)
+    });
+    for (mut client, _server, code) in started {
+        assert_eq!((client.wait_for_exit().code(), &*client.out.text()), (Some(code), "half\n"));
     }
+}
+
+#[test]
+fn stored_lines_of_concurrent_clients_stay_whole() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("out");
+    let server = serving(&["--out", path.to_str().unwrap()]);
+    let (first, second) = (dial(server.addr), dial(server.addr));
+    let start = "a".repeat(60_000);
+    for (mut client, text) in [(&first, "1\n"), (&first, &start), (&second, "2\n3"), (&first, "\n")] {
+        client.write_all(text.as_bytes()).unwrap();
+        read_bytes(client, text.len());
+    }
+    drop(second);
+    let wanted = format!("1\n2\n{start}\n3");
+    eventually("all lines", || std::fs::read_to_string(&path).unwrap().eq(&wanted).then_some(()).ok_or("others"));
 }
 
 #[test]
@@ -227,7 +272,7 @@ fn reset_before_end_of_input_fails() {
 fn idle_upload_notices_reset_after_half_close() {
     let (mut client, mut stdin, mut server) = sending("--no-echo --frame lines --timeout 1h");
     server.write_all(b"printed at the close").unwrap();
-    server.shutdown(std::net::Shutdown::Write).unwrap();
+    server.shutdown(Shutdown::Write).unwrap();
     client.out.line_with("printed");
     stdin.write_all(b"a").unwrap();
     read_bytes(&server, 1);

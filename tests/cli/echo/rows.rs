@@ -93,7 +93,7 @@ fn periodic_reports_stop_quietly_when_stdout_is_closed() {
     let mut command = tcp_echo();
     command.args(["bench", &server.addr.to_string(), "--duration", "1h", "--interval", "50ms"]);
     let mut bench = Process::start_with_read_mode(command, ReadMode::OneLine);
-    assert_eq!(bench.wait_for_exit().code(), Some(0));
+    assert_eq!(bench.wait_for_exit().code(), Some(141));
     assert_eq!(bench.err.text(), "");
 }
 

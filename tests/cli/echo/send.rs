@@ -299,7 +299,7 @@ fn client_reports_io_errors_on_stdin_and_stdout() {
     let mut command = tcp_echo();
     command.args(["send", &server.addr.to_string(), "--frame", "lines", "-n", "1000000", "hello"]);
     let mut process = Process::start_with_read_mode(command, ReadMode::OneLine);
-    assert_eq!(process.wait_for_exit().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(141));
     assert_eq!(process.err.text(), "");
     // An empty or closed stdin is not an error.
     for redirection in ["</dev/null", "<&-", "<&- >&-"] {

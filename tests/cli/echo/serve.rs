@@ -252,7 +252,7 @@ fn stalled_client_delays_shutdown_by_at_most_five_seconds() {
 /// `timeout` sends each signal twice.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the wait is what the test is about")]
-fn repeated_sigterm_leaves_a_second_for_the_summary() {
+fn copy_of_a_signal_is_dropped() {
     let (mut server, non_reader) = server_with_stalled_client();
     let began = Instant::now();
     server.process.signal("TERM");
@@ -261,22 +261,19 @@ fn repeated_sigterm_leaves_a_second_for_the_summary() {
     drop(non_reader);
     match server.process.wait_for_exit().code() {
         Some(0) => assert_eq!(server.process.out.event("summary")["interrupted"], true),
-        code => assert!(code == Some(143) && began.elapsed() >= Duration::from_secs(1), "{code:?}"), // a busy machine
+        code => assert!(code == Some(143) && began.elapsed() >= Duration::from_millis(100), "{code:?}"), // a busy machine
     }
 }
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the wait is what the test is about")]
-fn second_signal_stops_server_after_the_time_for_a_summary() {
-    for (name, code, millis) in [("TERM", 143, 1000), ("INT", 130, 100)] {
+fn second_signal_stops_server_at_once() {
+    for (name, code) in [("TERM", 143), ("INT", 130)] {
         let (mut server, _non_reader) = server_with_stalled_client();
-        let began = Instant::now();
         server.process.signal(name);
-        // The kernel would merge the second signal with a first one that is still pending.
         eventually("a closed port", || std::net::TcpStream::connect(server.addr).err().ok_or("it is open"));
-        server.process.signal(name);
+        server.process.signal_again(name);
         assert_eq!(server.process.wait_for_exit().code(), Some(code));
-        assert!(began.elapsed() >= Duration::from_millis(millis), "{name}: {:?}", began.elapsed());
         assert!(!server.process.err.text().contains("did not finish within"), "{}", server.process.err.text());
     }
 }
@@ -427,7 +424,7 @@ fn server_exits_quietly_when_stdout_is_closed() {
         Ok(_) => Err("it takes connections"),
         Err(_) => Ok(()),
     });
-    assert_eq!(server.wait_for_exit().code(), Some(0));
+    assert_eq!(server.wait_for_exit().code(), Some(141));
     assert_eq!(server.err.text(), "");
 }
 
@@ -436,7 +433,7 @@ fn idle_server_exits_when_stdout_is_closed() {
     let mut command = tcp_echo();
     command.args(["serve", "--json", "--listen", "127.0.0.1:0"]);
     let mut server = Process::start_with_read_mode(command, ReadMode::OneLine);
-    assert_eq!(server.wait_for_exit().code(), Some(0));
+    assert_eq!(server.wait_for_exit().code(), Some(141));
     assert_eq!(server.err.text(), "");
 }
 

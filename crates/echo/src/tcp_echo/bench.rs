@@ -160,7 +160,7 @@ pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Fai
         rows.add(measured.seconds, (tally.clone(), bytes), tcp_info)?; // the last, possibly shorter interval
     }
     let report = Report { reported, ..Report::of(options, tally, bytes, tcp_info, measured, began) };
-    output.result(&report.summary(), || report.text())?;
+    output.past_close().result(&report.summary(), || report.text())?;
     report.conclude()
 }
 

@@ -146,17 +146,12 @@ async fn probe_all(options: &Options, output: &Output) -> Result<(), Failure> {
     if output.is_json() || options.count.is_some() {
         let mut summary = totals("summary", &scores, started);
         summary["interrupted"] = json!(signal.is_some());
-        ignore_closed_pipe(output.result(&summary, || text(&scores)))?;
+        output.past_close().result(&summary, || text(&scores))?;
     }
     for score in scores.iter().filter(|score| score.attempts == 0) {
         tracing::warn!("still waiting for {}", escape::escaped(score.addr));
     }
     signal.map_or_else(|| conclude(options, &scores), |signal| Err(interrupted(signal)))
-}
-
-/// The exit code is the answer, so it must not become 0 because the reader of stdout has left.
-fn ignore_closed_pipe(printed: Result<(), Failure>) -> Result<(), Failure> {
-    printed.or_else(|failure| if failure.kind == Kind::ClosedPipe { Ok(()) } else { Err(failure) })
 }
 
 fn conclude(options: &Options, scores: &[Score<'_>]) -> Result<(), Failure> {
@@ -250,7 +245,7 @@ fn print(output: &Output, addr: &str, outcome: &Outcome) -> Result<(), Failure> 
             error.to_string()
         }
     };
-    ignore_closed_pipe(output.result(&event, || escape::escaped(&text).into_owned()))
+    output.past_close().result(&event, || escape::escaped(&text).into_owned())
 }
 
 /// The results of one address.

@@ -133,8 +133,10 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     let stop = CancellationToken::new();
     let events = Events::start(stop.clone()).or_local(|| "cannot start the thread that prints events")?;
     let out = options.out.as_deref();
-    let (capture, capture_failed) =
-        out.map(|out| capture::start(out, options.append, output, &events)).transpose()?.unzip();
+    let (capture, capture_failed) = out
+        .map(|out| capture::start(out, options.append, options.count == Some(1), output, &events))
+        .transpose()?
+        .unzip();
     let capture_failed = async {
         match capture_failed {
             Some(failed) => failed.await.unwrap_or_else(|_| Failure::local("the thread of --out has ended")),
@@ -183,7 +185,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
             failure = &mut capture_failed => break Err(failure),
             signal = signals.next() => match signal {
                 Signal::Stop(_) => break Ok(()),
-                Signal::Interval => totals(output, None, &server, &events, started)?,
+                Signal::Interval => totals(&output.past_close(), None, &server, &events, started)?,
             },
             _ = toggles.recv() => toggle(switch.as_ref(), output, &events),
             served = &mut serving => {
@@ -210,11 +212,10 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
             }
         };
     }
-    // If the reader of the events has closed the pipe, writing the summary would fail too.
-    if result.as_ref().is_err_and(|failure| failure.kind == Kind::ClosedPipe) || !events.written_within(DRAIN).await {
-        return result.and(Err(Failure::new(Kind::ClosedPipe, "")));
+    // A reader of the events that has stalled would block the summary.
+    if !matches!(result, Err(Failure { kind: Kind::ClosedPipe, .. })) && events.written_within(DRAIN).await {
+        totals(&output.past_close(), Some(result.is_ok() && !is_complete), &server, &events, started)?;
     }
-    totals(output, Some(result.is_ok() && !is_complete), &server, &events, started)?;
     let failure =
         trouble.first_failure.get().filter(|_| is_complete || options.count.is_some() && options.stores_uploads());
     result.and(failure.map_or(Ok(()), |failure| Err(Failure::new(Kind::Closed, failure))))
