@@ -15,7 +15,7 @@ pub(super) fn tip(option: &str) -> &'static str {
     match option.replace('-', "").as_str() {
         "l" => "this option is not supported: use -n N to pass up to N lines to each command",
         "xargs" => "this option is not supported: use -m",
-        "quote" => "this option is not supported: without --shell, each word is passed as it is anyway",
+        "quote" => "this option is not supported: use -q",
         "o" | "opentty" => "this option is not supported: use --tty to give the terminal to the jobs",
         "transfer" | "transferfile" | "transferfiles" | "tf" | "trc" | "return" | "basefile" | "bf" => {
             "this option is not supported: use --workdir with a directory that the hosts share"

@@ -12,6 +12,8 @@ pub struct QueueUrl {
     /// A user and a password, or a token without a password.
     pub login: Option<(String, Option<String>)>,
     pub name: String,
+    /// The environment variable that has the URL, if it has a login.
+    pub secret_variable: Option<String>,
 }
 
 /// Prints the URL without credentials.

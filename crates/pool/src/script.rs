@@ -263,8 +263,7 @@ impl Writer<'_> {
         if self.style.has_variables() {
             let arithmetic = (usage.context == Context::Arithmetic).then_some(&Guard::Number);
             for guard in arithmetic.into_iter().chain(&usage.guards) {
-                let refusal = if *guard == Guard::Number { Error::NotANumber.into() } else { Refusal::NeedsQuoting };
-                value = guard.apply(value).ok_or(refusal)?;
+                value = guard.apply(value)?;
             }
         }
         let number = match nth {

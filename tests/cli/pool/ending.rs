@@ -266,7 +266,7 @@ fn pool_stops_all_jobs_if_stdout_is_closed() {
         command.current_dir(dir.path());
         let mut process = Process::start_with_read_mode(command, ReadMode::OneLine);
         let status = process.wait_for_exit();
-        assert_eq!((status.code(), process.err.text().as_str()), (Some(0), ""));
+        assert_eq!((status.code(), process.err.text().as_str()), (Some(141), ""));
         let pids = pids(&dir.path().join("pids"), 2);
         assert!(pids.iter().all(|pid| !is_alive(pid)), "{pids:?}");
         fs::remove_file(dir.path().join("pids")).unwrap();

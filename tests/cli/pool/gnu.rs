@@ -27,7 +27,6 @@ enum Outcome {
     /// The run failed with a message, printed nothing, and changed no file.
     Refused,
     Listed,
-    Warned,
     /// The run failed in another way.
     Obscure,
     Silent,
@@ -82,7 +81,6 @@ fn compare(entry: &str, program: &str, home: &Path) -> (Outcome, Option<String>)
         () if is_refused => Outcome::Refused,
         () if theirs.as_ref() == Some(&ours) => Outcome::Same,
         () if verdict == "listed" && differences.contains(text) && is_pinned => Outcome::Listed,
-        () if verdict == "warned" && result.stderr.contains(text) => Outcome::Warned,
         () if !ours.2 => Outcome::Obscure,
         () => Outcome::Silent,
     };

@@ -6,7 +6,7 @@ use proptest::test_runner::RngSeed;
 
 use super::*;
 use crate::common::system::has_linux_kernel;
-use crate::common::{program_dir, run};
+use crate::common::{has, program_dir, run, write_script};
 
 /// Commands that print `<`, the job and `>`, and then a NUL byte.
 const USES: [&str; 16] = [
@@ -149,7 +149,7 @@ fn text_that_reaches_a_shell_indirectly_is_whole_or_refused() {
         let go = |job| run_pool_in(dir.path(), "", &["--shell=bash", &script, ":::", job]);
         assert_eq!(go("plain").expect(0).stdout, "[plain]", "{script}");
         let (job, result) = ("a  b; touch ran", go("a  b; touch ran"));
-        let is_refused = result.code == Some(6) && result.stderr.contains("cannot be quoted safely");
+        let is_refused = result.code == Some(6) && result.stderr.contains("would read the value as code");
         assert_eq!(result.stdout, if is_refused { String::new() } else { format!("[{job}]") }, "{script}");
         assert!(!dir.path().join("ran").exists(), "{script}");
     }
@@ -165,4 +165,69 @@ fn data_beside_a_shell_is_not_refused() {
         assert_eq!(run_pool_in(dir.path(), "a  b", &["--shell", script]).expect(0).stdout, "a  b\n", "{script}");
     }
     assert_eq!(run_pool("echo a b", &["--shell", "echo {} | sh"]).expect(0).stdout, "a b\n");
+}
+
+/// Code that prints the job between `<` and `>`, and whether it must accept each value.
+const CODE: [(&str, bool); 6] = [
+    (r#"printf '%s\0' "<{}>""#, true),
+    (r"printf '%s\0' '<{}>'", true),
+    (r#"v=; printf '%s\0' "<$v{}>""#, true),
+    (r"printf '<%s>\0' {}", false),
+    (r#"printf '%s\0' "`printf '<%s>' {}`""#, false),
+    (r#"v=; printf '<%s>\0' $v{}"#, false),
+];
+
+/// Commands that pass their last argument to a shell. Only a script can have the last two.
+const RUNNERS: [&str; 6] = ["bash -c", "env A=b bash -ec", "ssh host", "nice ssh -p 22 host", "ssh $PWD", "eval"];
+
+fn single_quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
+#[test]
+fn value_in_nested_code_is_exact_or_refused() {
+    let programs = program_dir();
+    write_script(&programs.path().join("ssh"), "#!/bin/sh\n[ $1 != -p ] || shift 2; shift; exec bash -c \"$*\"\n");
+    let path = format!("{}:{}", programs.path().display(), std::env::var("PATH").unwrap());
+    let config = ProptestConfig {
+        cases: 100,
+        rng_seed: RngSeed::Fixed(1),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    };
+    let runners = prop::collection::vec(select(&RUNNERS[..]), 1..4);
+    proptest!(config, |((code, accepts_all) in select(&CODE[..]), runners in runners, is_script: bool, jobs in prop::collection::vec(job(), 1..6))| {
+        let (outer, inner) = runners.split_first().unwrap();
+        // The quotes around the code are closed and opened again, so a placeholder stays in single quotes.
+        let code = inner.iter().fold(code.to_owned(), |code, runner| format!("{runner} {}", single_quoted(&code)));
+        let words: Vec<_> = match is_script || RUNNERS[4..].contains(outer) {
+            true => vec![format!("{outer} {}", single_quoted(&code))],
+            false => outer.split(' ').chain([&*code]).map(str::to_owned).collect(),
+        };
+        let dir = tempfile::tempdir().unwrap();
+        let jobs: Vec<_> = jobs.iter().map(String::as_str).chain(["plain"]).collect();
+        let mut command = pool(&["-0", "--json", "--"]);
+        command.args(&words).env("PATH", &path).current_dir(dir.path());
+        let (events, _) = jobs_and_summary(&run_with(command, jobs.iter().flat_map(|job| [job, "\0"]).collect::<String>()));
+        prop_assert_eq!(events.len(), jobs.len(), "{:?}", words);
+        for (event, job) in events.iter().zip(jobs) {
+            let is_refused = event["attempts"] == 0 && event["error"].to_string().contains("as code");
+            let may_refuse = !accepts_all && job != "plain";
+            prop_assert!(event["stdout"] == format!("<{job}>\0") || is_refused && may_refuse, "{words:?}: {event}");
+        }
+        prop_assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "{:?}", words);
+    });
+}
+
+#[test]
+fn interpreter_gets_only_a_plain_value_in_its_code() {
+    if !has(&["awk"]) {
+        return;
+    }
+    for words in [&["awk", r#"BEGIN { print "{}" }"#][..], &[r#"awk 'BEGIN { print "{}" }'"#]] {
+        let result = run_pool("a@b\nsub/é-1_2.txt\n", words).expect(1);
+        assert_eq!(result.expect_stderr(&["job 1 (a@b)", "awk -v name={}"]).stdout, "sub/é-1_2.txt\n");
+    }
+    assert_eq!(run_pool("a@b \"", &["awk", "-v", "name={}", "BEGIN { print name }"]).expect(0).stdout, "a@b \"\n");
+    assert_eq!(run_pool(r#"BEGIN { print "a b" }"#, &["awk"]).expect(0).stdout, "a b\n");
 }

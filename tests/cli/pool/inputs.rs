@@ -135,8 +135,9 @@ fn number_in_braces_stays_literal_if_job_has_one_input() {
 }
 
 #[test]
-fn first_value_of_stdin_is_the_line() {
-    assert_eq!(run_pool("a.txt\n", &["echo", "{1}", "{1.}.bak", "{-1}"]).expect(0).stdout, "a.txt a.bak a.txt\n");
+fn number_for_a_line_of_stdin_is_refused() {
+    run_pool("a.txt\n", &["echo", "{1}"]).expect(2).expect_stderr(&["write {} for the line", "-I {} for text"]);
+    assert_eq!(run_pool("a.txt\n", &["echo", "{1.}.bak"]).expect(0).stdout, "a.bak\n");
 }
 
 #[test]
@@ -200,24 +201,6 @@ fn non_utf8_arguments_are_accepted() {
     let (jobs, _) = jobs_and_summary(&run(command).expect(0));
     assert_eq!(jobs[0]["inputs_base64"], serde_json::json!(["YSD/", "Yg=="]), "{}", jobs[0]);
     assert!(jobs[0].get("inputs").is_none());
-}
-
-#[test]
-fn number_in_braces_is_replaced_or_text_with_a_warning() {
-    for (arguments, wanted, warns) in [
-        (&["echo", "user@{1}"][..], "user@a\n", false),
-        (&["echo", "git", "git@{1}:x"], "git git@a:x\n", false),
-        (&["-C,", "echo", "{1}@{-1}"], "a@a\n", false),
-        (&["echo", "git", "HEAD@{1}"], "git HEAD@{1} a\n", false),
-        (&["echo", "grep", "a{3}"], "grep a{3} a\n", false),
-        (&["--shell", "echo {} | grep -E \"^a{1}$\""], "a\n", true),
-        (&["echo", r#"{"a":{1}}"#], "{\"a\":{1}} a\n", true),
-        (&["echo", "x{2}.txt", ":::", "a"], "x{2}.txt a\n", true),
-        (&["echo", "{2}", "backup{4}", ":::", "a", ":::", "b"], "b backup{4}\n", true),
-    ] {
-        let result = run_pool("a\n", arguments).expect(0);
-        assert_eq!((&*result.stdout, result.stderr.contains("is passed as text")), (wanted, warns), "{arguments:?}");
-    }
 }
 
 #[test]

@@ -77,7 +77,7 @@ fn resumed_run_retries_failed_jobs_only_on_request() {
         (jobs.iter().map(|job| job["job"].as_u64().unwrap()).collect::<Vec<_>>(), summary["skipped"].as_u64().unwrap())
     };
     assert_eq!(go("--resume", 1), (vec![1, 2], 0));
-    assert_eq!(go("--resume", 0), (vec![], 2));
+    assert_eq!(go("--resume", 1), (vec![], 2));
     assert_eq!(go("--resume-failed", 1), (vec![2], 1));
     fs::write(dir.path().join("fixed"), "").unwrap();
     assert_eq!(go("--resume-failed", 0), (vec![2], 1));
@@ -89,11 +89,13 @@ fn resumed_run_reports_skipped_jobs() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["--joblog", "log", "--resume", "--", "sh", "-c", "exit $1", "sh"];
     run_pool_in(dir.path(), "0\n7\n", &arguments).expect(1);
-    let result = run_pool_in(dir.path(), "0\n7\n", &arguments).expect(0);
-    result.expect_stderr(&["skipped 2 jobs", "1 of them had failed", "--resume-failed"]);
+    let result = run_pool_in(dir.path(), "0\n7\n", &arguments).expect(1);
+    result.expect_stderr(&["skipped 2 jobs", "1 of the skipped jobs had failed", "--resume-failed"]);
     let result = run_pool_in(dir.path(), "0\n", &arguments).expect(0).expect_stderr(&["skipped 1 job that"]);
     assert!(!result.stderr.contains("failed"), "{}", result.stderr);
-    assert_eq!(run_pool_in(dir.path(), "0\n7\n", &[&["-q"], &arguments[..]].concat()).expect(0).stderr, "");
+    assert_eq!(run_pool_in(dir.path(), "0\n", &[&["-q"], &arguments[..]].concat()).expect(0).stderr, "");
+    let result = run_pool_in(dir.path(), "0\n7\n", &[&["--json"], &arguments[..]].concat()).expect(1);
+    assert_eq!(jobs_and_summary(&result).1["skipped_failed"], 1);
 }
 
 #[test]
@@ -377,10 +379,10 @@ fn jobs_that_get_the_signal_after_the_pool_run_again() {
         command.current_dir(&dir);
         let mut process = Process::start(command);
         let jobs = pids(&dir.path().join("pids"), 2);
-        process.signal("TERM");
+        process.signal("INT");
         process.err.line_with("no new jobs start");
         jobs.iter().for_each(|job| signal(job.parse().unwrap(), name));
-        assert_eq!(process.wait_for_exit().code(), Some(143));
+        assert_eq!(process.wait_for_exit().code(), Some(130));
         assert_eq!(lines(&dir.path().join("log")).len(), 0, "{name} {trap}");
         fs::write(dir.path().join("second"), "").unwrap();
         run_pool_in(dir.path(), "", &arguments).expect(0);
@@ -416,8 +418,8 @@ fn resumed_run_repeats_logged_jobs_that_a_stop_signal_has_ended() {
     let line = |(job, (exit, signal))| format!("{job}\t:\t1.0\t1.0\t0\t0\t{exit}\t{signal}\techo {job}\n");
     let log: String = (1..).zip(endings).map(line).collect();
     fs::write(dir.path().join("log"), format!("{HEADER}\n{log}")).unwrap();
-    let resume = || run_pool_in(dir.path(), seq(21), &["-k", "--joblog", "log", "--resume", "echo"]).expect(0);
-    assert_eq!(resume().expect_stderr(&["skipped 7 jobs", "6 of them had failed"]).stdout, seq(14));
+    let resume = || run_pool_in(dir.path(), seq(21), &["-k", "--joblog", "log", "--resume", "echo"]).expect(1);
+    assert_eq!(resume().expect_stderr(&["skipped 7 jobs", "6 of the skipped jobs had failed"]).stdout, seq(14));
     assert_eq!(resume().stdout, "");
     let both = ["-k", "--joblog", "log", "--resume-failed", "--resume", "echo"];
     assert_eq!(run_pool_in(dir.path(), seq(21), &both).expect(0).stdout, "15\n16\n17\n18\n19\n20\n");
@@ -446,7 +448,7 @@ fn resumed_run_repeats_killed_jobs_but_not_crashed_ones() {
     let go = || run_pool_in(dir.path(), "KILL\nSEGV\nUSR1\nUSR2\nABRT\nXCPU\n", &arguments);
     go().expect(1);
     fs::write(dir.path().join("second"), "").unwrap();
-    assert_eq!(go().expect(0).stdout, "KILL\nUSR1\nUSR2\nXCPU\n");
+    assert_eq!(go().expect(1).stdout, "KILL\nUSR1\nUSR2\nXCPU\n");
 }
 
 /// Only if the machine has stalled between the failure and the signal is there no retraction, and so no kill.
@@ -471,4 +473,38 @@ fn kill_during_a_retraction_loses_no_later_line() {
     fs::write(dir.path().join("second"), "").unwrap();
     let resumed = run_pool_in(dir.path(), seq(4), &[&["--resume-failed"], &arguments[..]].concat());
     assert_eq!(resumed.expect(0).stdout, "1\n4\n");
+}
+
+#[test]
+fn resume_is_refused_while_a_job_of_the_killed_pool_runs() {
+    if !finds_daemons() {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    fifo(&dir.path().join("gate"));
+    let script = "[ -e pids ] || { setsid sleep 1000 >&- 2>&- & echo $$ $! >pids; read _ <gate; }; echo {}";
+    let arguments = ["--joblog", "log", "--resume", script, ":::", "a"];
+    let mut command = pool(&arguments);
+    command.current_dir(&dir);
+    let mut process = Process::start(command);
+    let job_and_daemon = pids(&dir.path().join("pids"), 2);
+    process.signal("KILL");
+    process.wait_for_exit();
+    let refused = run_pool_in(dir.path(), "", &arguments);
+    let other = run_pool_in(dir.path(), "", &["--joblog", "other", "--resume", "true", ":::", "a"]);
+    open_gate(&dir.path().join("gate"));
+    wait_until_all_exit(&job_and_daemon[..1]);
+    let resumed = run_pool_in(dir.path(), "", &arguments);
+    signal(job_and_daemon[1].parse().unwrap(), "KILL");
+    assert_eq!(refused.expect(6).expect_stderr(&[&format!("as process {}", job_and_daemon[0])]).stdout, "");
+    other.expect(0);
+    assert_eq!(resumed.expect(0).stdout, "a\n");
+}
+
+#[test]
+fn logged_job_with_a_carriage_return_is_skipped_while_the_list_has_it() {
+    let dir = tempfile::tempdir().unwrap();
+    run_pool_in(dir.path(), "", &["--joblog", "log", "echo", ":::", "a\r"]).expect(0);
+    let resume = |list| run_pool_in(dir.path(), list, &["--joblog", "log", "--resume", "echo"]).expect(0).stdout;
+    assert_eq!((&*resume("a\r\nb\r\n"), &*resume("a\nb\n")), ("b\n", "a\n"));
 }

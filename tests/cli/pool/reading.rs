@@ -23,9 +23,7 @@ fn parameter_in_braces_belongs_to_the_inner_shell() {
         r#"--csv flock lock -c 'set -- {1}; rm -r "./build/${1}"'"#,
         r#"/bin/bash -c 'rm -r "./build/${1}"' _ {} ::: old"#,
         r#"--header bash -c 'dir=$1; rm -r "./build/${dir}"' _ {dir} ::: dir old"#,
-        r#"-n 1 --shell 'sh -c "rm -r ./build/\${1}" _ {}'"#,
-        r#"-n 1 'sh -c "rm -r ./build/\${1}" _ {}'"#,
-        r#"-n 1 perl -e '"{}" =~ /(.+)/; rmdir "./build/${1}"'"#,
+        r#"-n 1 'sh -c "rm -r ./build/\${""1}" _ {}'"#,
     ] {
         if arguments.contains("flock") && !crate::common::has(&["flock"]) {
             continue;
@@ -33,8 +31,7 @@ fn parameter_in_braces_belongs_to_the_inner_shell() {
         let (result, left) = beside_build(&format!("echo old | worker-pool {arguments}"));
         assert_eq!((result.code, &*left), (Some(0), "keep"), "{arguments}: {}", result.stderr);
     }
-    let unknown = run_pool("a", &["-n1", "echo", "rm build/${1}", "{}"]).expect(0);
-    assert_eq!(unknown.expect_stderr(&["${1} is passed as text"]).stdout, "rm build/${1} a\n");
+    run_pool("a", &["-n1", "echo", "rm build/${1}", "{}"]).expect(2).expect_stderr(&["${1} can mean a value"]);
     assert_eq!(run_pool("a", &["bash", "-c", "echo ${#}", "_", "x"]).expect(0).stdout, "2\n");
 }
 
@@ -156,11 +153,9 @@ fn logged_script_that_kept_its_parameters_is_skipped() {
 }
 
 #[test]
-fn text_that_gnu_parallel_would_interpret_gets_a_warning() {
-    let stderr = |words: &str| {
-        let words: Vec<_> = ["--dry-run"].into_iter().chain(words.split(',')).collect();
-        run_pool("a", &words).expect(0).stderr
-    };
+fn text_that_gnu_parallel_would_interpret_is_refused() {
+    let go = |words: &str| run_pool("a", &["--dry-run"].into_iter().chain(words.split(',')).collect::<Vec<_>>());
+    let stderr = |words: &str| go(words).expect(0).stderr;
     for words in [
         "bash,job.sh,{},>,out",
         "awk,-f,x,{},|,wc",
@@ -193,8 +188,9 @@ fn text_that_gnu_parallel_would_interpret_gets_a_warning() {
         "cd,{}",
         "echo,a;,gzip,{}",
         "mkdir,-p,out;,sed,p",
+        "awk,'{print}'",
     ] {
-        assert!(stderr(words).contains("use --shell=bash"), "{words}");
+        assert!(go(words).expect(2).stderr.contains("add --shell=bash"), "{words}");
     }
     for words in [
         "sh,-c,a {}; b > c",
@@ -212,7 +208,8 @@ fn text_that_gnu_parallel_would_interpret_gets_a_warning() {
         "psql,-c,select 1;,{}",
         "sed,1d;,{}",
         "nice,/bin/gawk,n++;,{}",
-        "jq,--arg,end,a;,.",
+        "awk,$NF > 1",
+        "python3,-c,import os; print('{}')",
         "perl,-ne,print;,{}",
         r"find,{},-exec,true,\;,-print",
         "ssh,h,uptime;,df",
@@ -225,70 +222,15 @@ fn text_that_gnu_parallel_would_interpret_gets_a_warning() {
 }
 
 #[test]
-fn other_program_in_the_line_changes_no_placeholder() {
-    for other in ["cat", "grep .", "sed -n p", "awk 1", "git", "perl", "ssh h ls", "wc -c", "jq", "python3 '{0}'"] {
-        let go = |options: &[&str], words| {
-            run_pool("7", &[options, &[&format!(": {other}; echo {words}; : {other}")]].concat())
+fn program_does_not_change_the_meaning_of_a_number() {
+    for program in ["echo", "grep -E", "git", "mv"] {
+        let go = |options: &[&str], word| {
+            run_pool("7", &[&["--dry-run"], options, &[&format!("{program} {word} {{}}")]].concat())
         };
-        assert_eq!(
-            go(&[], "chr{1}.txt a.{1} me@{1} HEAD@{1}").expect(0).stdout,
-            "chr7.txt a.7 me@7 HEAD@{1}\n",
-            "{other}"
-        );
-        go(&[], "{1} out_{2}").expect(2).expect_stderr(&["uses {2}"]);
-    }
-}
-
-#[test]
-fn regex_tool_decides_only_for_its_own_arguments() {
-    for start in [
-        "grep x <<<x; echo ",
-        "grep x <<E\nit's\nE\necho ",
-        "echo $(grep -c a f) ",
-        "echo `grep a` ",
-        "cat <(grep a) ",
-        "grep . > ",
-        "grep . &>$(dirname a)/",
-        "grep . <",
-        "# it's\ngrep . >",
-    ] {
-        let go = |word| run_pool("7", &["--dry-run", &format!("{start}{word}")]);
-        go("chr{1}").expect(0).expect_stderr(&["{1} is replaced"]);
-        go("o_{2}").expect(2).expect_stderr(&["uses {2}"]);
-    }
-}
-
-#[test]
-fn number_in_a_bare_word_is_judged_by_its_own_command() {
-    for script in [
-        "grep -s x {} | echo chr{1}.out",
-        "echo chr{1}.out; : awk {}",
-        r#": sed {}; echo "chr"{1}.out"#,
-        ": grep {}; env A=b echo of=chr{1}.out",
-        r#": grep {}; a="$(echo chr{1}.out)"; echo $a"#,
-        ": python3 '{0}' {}; echo chr{1}.out",
-        "sh -c ': grep {}; echo chr{1}.out'",
-        "sh <<E\n: grep {}\necho chr{1}.out\nE",
-    ] {
-        let result = run_pool("7", &[script]).expect(0).expect_stderr(&["{1} is replaced"]);
-        assert!(result.stdout.ends_with("chr7.out\n"), "{script}: {}", result.stdout);
-    }
-    assert_eq!(run_pool("7", &[": git {}; echo me@{1}"]).expect(0).stdout, "me@7\n");
-    assert_eq!(run_pool("7", &["echo s/_{2}/_/; : grep {}"]).expect(0).stdout, "s/_{2}/_/\n");
-}
-
-#[test]
-fn number_in_quotes_or_an_assignment_can_be_for_any_command() {
-    for start in [
-        "echo 'ab{1}'",
-        "p=ab{1}; echo $p",
-        "p=(x ab{1}); echo ${p[1]}",
-        "declare -x o=x p=ab{1}; echo $p",
-        "env p=ab{1} printenv p",
-        "cat <<E\nab{1}\nE",
-        r#"sh -c 'echo "ab{1}"'"#,
-    ] {
-        assert_eq!(run_pool("7", &[&format!("{start}\n: grep {{}}")]).expect(0).stdout, "ab{1}\n", "{start}");
+        go(&[], "a{1}").expect(2).expect_stderr(&["{1} can mean the line"]);
+        go(&[], "a{2}").expect(2).expect_stderr(&["uses {2}", "-I {}"]);
+        assert!(go(&["-I{}"], "a{1}").expect(0).stdout.contains("a{1}"));
+        assert!(go(&["-n1"], "a{1}").expect(0).stdout.contains(r#"a"${1}""#));
     }
 }
 
@@ -299,7 +241,7 @@ fn only_bash_opens_single_quotes() {
 
 #[test]
 fn named_bash_gets_the_same_script_as_the_implicit_one() {
-    for script in ["sed 's/x/{}/' f", "sh -c 'echo {}'", "echo {} $1", "source bin/activate; ls {} &> log"] {
+    for script in ["grep 'x{}' f", "sh -c 'echo {}'", "echo {} $1", "source bin/activate; ls {} &> log"] {
         let implicit = run_pool("it's", &["--dry-run", script]).expect(0);
         let named = run_pool("it's", &["--dry-run", "--shell=bash", script]).expect(0);
         assert_eq!((named.stdout, named.stderr), (implicit.stdout, implicit.stderr));
@@ -327,13 +269,6 @@ fn parameter_beside_a_sourced_file_gets_a_warning() {
 }
 
 #[test]
-fn value_in_single_quotes_of_eval_is_not_code() {
-    let script = r#"eval 'echo "{}"'"#;
-    assert_eq!(run_pool("a", &[script]).expect(0).stdout, "a\n");
-    assert_eq!(run_pool("$(echo b)", &[script]).expect(6).expect_stderr(&["cannot be quoted"]).stdout, "");
-}
-
-#[test]
 fn escaped_braces_reach_find_without_a_shell() {
     for end in ["+", r"'\;'"] {
         let (result, _) =
@@ -356,9 +291,10 @@ fn empty_name_is_explained_and_can_be_allowed() {
 }
 
 #[test]
-fn directory_of_a_bare_name_within_a_path_gets_one_warning() {
-    let result = run_pool("a/x\ny\nz", &["-k", "--", "env", "echo", "out/{//}/*"]).expect(0);
-    assert_eq!(result.stdout, "out/a/*\nout/./*\nout/./*\n");
-    assert_eq!(result.expect_stderr(&["job 2 (y) has no directory"]).stderr.lines().count(), 1);
-    assert_eq!(run_pool("y", &["env", "echo", "{//}/out"]).expect(0).stderr, "");
+fn directory_of_a_bare_name_within_a_path_is_refused() {
+    let piped = run_pool("y\na/x", &["env", "echo", "out/{//}"]).expect(1);
+    assert_eq!(piped.expect_stderr(&["job 1 (y): the value has no directory"]).stdout, "out/a\n");
+    assert_eq!(run_pool("", &["env", "echo", "out/{//}", ":::", "a/x", "y"]).expect(6).stdout, "");
+    assert_eq!(run_pool("y", &["--allow-empty", "env", "echo", "out/{//}"]).expect(0).stdout, "out/.\n");
+    assert_eq!(run_pool("y", &["env", "echo", "{//}/out"]).expect(0).stdout, "./out\n");
 }

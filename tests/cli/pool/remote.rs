@@ -232,16 +232,11 @@ fn host_without_the_program_leaves_the_jobs_to_others() {
     assert!(jobs.len() == 12 && jobs.iter().all(|job| job["host"] == "b" && job["attempts"] == 1), "{jobs:?}");
 
     for command in [&["--shell", "step {}"][..], &["nice", "step"]] {
-        let wrapped = run_with(farm.pool(&[&["-S", "a/8,b/2", "--json"], command].concat()), seq(20)).expect(0);
+        let wrapped = run_with(farm.pool(&[&["-S", "a/2,b/2", "--json"], command].concat()), seq(40)).expect(1);
         let (jobs, _) = jobs_and_summary(&wrapped.expect_stderr(&["a: 3 jobs in a row exited with 126 or 127"]));
-        assert!(jobs.len() == 20 && jobs.iter().all(|job| job["host"] == "b" && job["attempts"] == 1), "{jobs:?}");
+        let failed = jobs.iter().filter(|job| job["host"] == "a").count();
+        assert!(jobs.len() == 40 && (3..=4).contains(&failed), "{jobs:?}");
     }
-    // A job that fails everywhere runs at most once on each host, and counts against none.
-    let script = "echo {} $WHERE >>tried; [ {} -gt 6 ] || exit 127";
-    let mixed = run_with(farm.pool(&["-S", "a/1,b/1", "--json", "--shell", script]), seq(10)).expect(1);
-    assert!(jobs_and_summary(&mixed).1["failed"] == 6 && !mixed.stderr.contains("other hosts"), "{mixed:?}");
-    let tried = fs::read_to_string(farm.path("tried")).unwrap();
-    assert_eq!(tried.lines().count(), tried.lines().collect::<BTreeSet<_>>().len());
 
     let chosen = farm.run(&["-S", "a/1,b/1", "--json", "{}", ":::", "step", "nowhere", "step", "true"]).expect(1);
     let exits: Vec<_> = jobs_and_summary(&chosen).0.iter().map(|job| job["exit"].clone()).collect();
@@ -303,10 +298,10 @@ fn interrupted_remote_job_runs_again() {
         let arguments = ["-S", "web", "--joblog", "log", "--resume", "--shell", script, ":::", "x"];
         let process = Process::start(pool_with_fake_ssh(dir.path(), &arguments));
         let job_and_agent = pids(&dir.path().join("pids"), 2);
-        process.signal("TERM");
+        process.signal("INT");
         process.err.line_with("no new jobs start");
         signal(job_and_agent[victim].parse().unwrap(), "TERM");
-        wait_for_exit(process).expect(143);
+        wait_for_exit(process).expect(130);
         assert_eq!(run(pool_with_fake_ssh(dir.path(), &arguments)).expect(0).stdout, "x\n");
     }
 }
@@ -463,4 +458,12 @@ fn start_up_file_of_the_login_is_not_read_again() {
     assert_eq!(result.expect(0).stdout, "known\nhere\n");
     write_script(&farm.path("a/zsh"), "#!/bin/sh\necho $1 $2\n");
     assert_eq!(farm.run(&["-S", "a", "--shell=zsh", "true", ":::", "x"]).expect(0).stdout, "-f -c\n");
+}
+
+#[test]
+fn started_job_never_moves_to_another_host() {
+    let dir = program_dir();
+    let arguments = ["-S", "a/1,b/1,c/1", "--workdir", ".", "echo {} >>ledger; misspelt-program", ":::", "x"];
+    run(pool_with_fake_ssh(dir.path(), &arguments)).expect(1).expect_stderr(&["exit code 127"]);
+    assert_eq!(fs::read_to_string(dir.path().join("ledger")).unwrap(), "x\n");
 }

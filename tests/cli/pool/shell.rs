@@ -28,7 +28,7 @@ fn input_lines_can_be_run_as_shell_commands() {
 fn pool_prints_hint_if_command_needs_shell() {
     run_pool("a\n", &["echo -n", "{}"]).expect(1).expect_stderr(&["cannot run echo -n", "use --shell"]);
     for word in ["cat<{}", "pwd;hostname"] {
-        run_pool("a\n", &[word]).expect(1).expect_stderr(&["command not found", "use --shell"]);
+        run_pool("a\n", &[word]).expect(2).expect_stderr(&["--shell=bash"]);
     }
     assert!(!run_pool("a\n", &["no-such-command"]).expect(1).stderr.contains("--shell"));
 }
@@ -121,7 +121,7 @@ fn placeholder_that_the_shell_would_not_replace_is_rejected() {
     ] {
         run_pool("true", &["--shell", script]).expect(2).expect_stderr(&[cause]);
     }
-    assert_eq!(run_pool("", &["--shell", r"echo \${} \${1}", ":::", "5"]).expect(0).stdout, "$5 $5\n");
+    assert_eq!(run_pool("", &["--shell", r#"echo \${} \$""{1} \${""1}"#, ":::", "5"]).expect(0).stdout, "$5 $5 ${1}\n");
     run_pool("a", &["-X", "--shell", "echo \"a b{}\""]).expect(2).expect_stderr(&["-X cannot repeat"]);
 }
 
@@ -157,12 +157,14 @@ fn syntax_of_bash_is_reported_only_if_sh_lacks_it() {
 }
 
 #[test]
-fn operator_without_a_shell_is_text_and_gets_a_warning() {
-    assert_eq!(
-        run_pool("a", &["echo", "{}", "|", "wc"]).expect(0).expect_stderr(&["'|'", "use --shell=bash"]).stdout,
-        "a | wc\n"
-    );
-    assert_eq!(run_pool("a", &["--", "echo", "{}", "|", "wc"]).expect(0).stderr, "");
+fn operator_without_a_shell_is_refused_with_both_spellings() {
+    let go = |options: &[&str]| run_pool("a", &[options, &["echo", "{}", "|", "tr", "a", "b"]].concat());
+    for options in [&[][..], &["--quiet"]] {
+        assert_eq!(go(options).expect(2).expect_stderr(&["'|'", "--shell=bash", "put -- before"]).stdout, "");
+    }
+    for (option, wanted) in [("--", "a | tr a b\n"), ("-kq", "a | tr a b\n"), ("--shell=bash", "b\n")] {
+        assert_eq!(go(&[option]).expect(0).stdout, wanted);
+    }
 }
 
 #[test]

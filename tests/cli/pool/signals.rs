@@ -1,4 +1,4 @@
-//! Tests signal handling. After the first signal no new jobs start, and the second signal stops the running jobs.
+//! Tests signal handling. After Ctrl-C no new jobs start. A second signal, or SIGTERM, ends the running jobs.
 
 use std::io::Write;
 
@@ -19,18 +19,36 @@ fn start_with_blocked_job(dir: &Path, arguments: &[&str]) -> (Process, std::proc
 }
 
 #[test]
-fn running_job_may_finish_after_first_signal() {
-    for (name, code) in [("INT", 130), ("TERM", 143)] {
+fn running_job_may_finish_after_ctrl_c() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut process, _stdin) = start_with_blocked_job(dir.path(), &[]);
+    process.signal("INT");
+    process.err.line_with("no new jobs start");
+    open_gate(&dir.path().join("gate"));
+    assert_eq!(process.wait_for_exit().code(), Some(130));
+    assert_eq!(process.out.text(), "finished 1\n");
+    process.err.line_with("interrupted: 1 of 1 jobs succeeded, 2 not started");
+    wait_until_all_exit(&pids(&dir.path().join("pids"), 2));
+}
+
+#[test]
+fn further_signal_kills_a_job_that_ignores_sigterm() {
+    for signals in [&["TERM", "TERM"][..], &["INT", "INT", "INT"]] {
         let dir = tempfile::tempdir().unwrap();
-        let (mut process, _stdin) = start_with_blocked_job(dir.path(), &[]);
-        process.signal(name);
-        let notice = process.err.line_with("no new jobs start");
-        assert_eq!(notice.contains("timeout -s HUP") && notice.contains("--timeout"), name == "TERM", "{notice}");
-        open_gate(&dir.path().join("gate"));
-        assert_eq!(process.wait_for_exit().code(), Some(code));
-        assert_eq!(process.out.text(), "finished 1\n");
-        process.err.line_with("interrupted: 1 of 1 jobs succeeded, 2 not started");
-        wait_until_all_exit(&pids(&dir.path().join("pids"), 2));
+        let script = "trap 'echo $$ >>ended' TERM; echo $$ >pids; while :; do sleep 0.05; done # {}";
+        let mut command = pool(&["--grace", "1h", script, ":::", "a"]);
+        command.current_dir(&dir);
+        let mut process = Process::start(command);
+        let job = pids(&dir.path().join("pids"), 1);
+        process.signal(signals[0]);
+        if signals.len() == 3 {
+            process.err.line_with("no new jobs start");
+            process.signal_again("INT");
+        }
+        pids(&dir.path().join("ended"), 1);
+        process.signal_again(signals[0]);
+        process.wait_for_exit();
+        assert!(!is_alive(&job[0]), "{signals:?}");
     }
 }
 
@@ -52,10 +70,10 @@ fn summary_is_marked_interrupted_after_signal() {
 fn second_signal_kills_running_job_and_its_children() {
     let dir = tempfile::tempdir().unwrap();
     let (mut process, _stdin) = start_with_blocked_job(dir.path(), &["--json", "-vv"]);
-    process.signal("TERM");
-    process.err.line_with("no new jobs start"); // wait until the first signal is handled, because the kernel may merge two pending signals
-    process.signal("TERM");
-    assert_eq!(process.wait_for_exit().code(), Some(143));
+    process.signal("INT");
+    process.err.line_with("no new jobs start");
+    process.signal_again("INT");
+    assert_eq!(process.wait_for_exit().code(), Some(130));
     let events = process.out.events();
     let statuses: Vec<_> = events.iter().filter(|event| event["event"] == "job").map(|job| &job["status"]).collect();
     assert_eq!(statuses, ["cancelled"]);
@@ -83,14 +101,14 @@ fn signals_are_handled_while_stdout_is_blocked() {
     });
     process.signal("INT");
     process.err.line_with("no new jobs start");
-    process.signal("INT");
+    process.signal_again("INT");
     assert_eq!(process.wait_for_exit().code(), Some(130));
     process.err.line_with("the reader of stdout is too slow");
 }
 
 #[test]
-fn sighup_and_sigquit_kill_jobs_immediately() {
-    for (name, code) in [("HUP", 129), ("QUIT", 131)] {
+fn sigterm_sighup_and_sigquit_end_the_jobs() {
+    for (name, code) in [("TERM", 143), ("HUP", 129), ("QUIT", 131)] {
         let dir = tempfile::tempdir().unwrap();
         let (mut process, _stdin) = start_with_blocked_job(dir.path(), &[]);
         process.signal(name);

@@ -144,17 +144,14 @@ fn tagstring_precedes_each_line() {
 }
 
 #[test]
-fn line_that_xargs_would_split_gets_one_warning() {
-    let warnings = |line: &str| {
-        let arguments: Vec<_> = line.split(' ').collect();
-        run_pool("a b\nc\td\n", &arguments).expect(0).stderr.matches("xargs would split").count()
-    };
+fn line_that_xargs_would_split_fails_its_job() {
+    let go = |line: &str| run_pool("a b\nc\td\ne\n", &line.split(' ').collect::<Vec<_>>());
     for line in ["-n1 -P2 echo", "-L 1 --max-procs=2 echo", "-r -n2 echo"] {
-        assert_eq!(warnings(line), 1, "{line}");
+        assert_eq!(go(line).expect(1).expect_stderr(&["xargs would split", "--colsep", r"-d '\n'"]).stdout, "e\n");
     }
     for line in
         ["-n1 -j2 echo -P", "-P2 echo", "-n1 -P2 echo {}", "-n1 -P2 -0 echo", r"-n1 -P2 -d \n echo", "-n1 -P2 -I@ echo"]
     {
-        assert_eq!(warnings(line), 0, "{line}");
+        go(line).expect(0);
     }
 }

@@ -126,6 +126,11 @@ fn password_is_used_and_never_printed() {
         |password: &str| run(pool(&["submit", &nats.url.replace("://", &format!("://ada:{password}@")), ":::", "a"]));
     submit("right").expect(0);
     assert!(!submit("wrong").expect(5).expect_stderr(&["USER:PASSWORD"]).stderr.contains("wrong"));
+
+    let mut worker = pool(&["work", "env:QUEUE", "--", "sh", "-c", "echo $1 ${QUEUE-unset}", "sh"]);
+    worker.env("QUEUE", nats.url.replace("://", "://ada:right@"));
+    Process::start(worker).out.line_with("a unset");
+    run(pool(&["runs", "env:NO_SUCH_QUEUE"])).expect(2).expect_stderr(&["NO_SUCH_QUEUE is not set"]);
 }
 
 #[test]

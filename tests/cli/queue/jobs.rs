@@ -113,7 +113,7 @@ fn second_signal_returns_the_job_to_the_queue() {
     eventually("the start", || nats.lines("starts").pop().ok_or("none"));
     first.signal("INT");
     first.err.line_with("a second signal");
-    first.signal("INT");
+    first.signal_again("INT");
     assert!(first.wait_for_exit().success());
     let _second = nats.worker(&["echo"]);
     let (jobs, summary) = nats.results(0);
@@ -139,7 +139,7 @@ fn runs_are_separate_and_the_latest_is_the_default() {
     assert_eq!(submit("a\n").expect(0).stdout, "run monday: 1 job\n");
     assert_eq!(submit("a\n").expect(0).stdout, "run monday: 1 job, 1 from an earlier attempt\n");
     submit("b\n").expect(2).expect_stderr(&["the run monday has another list"]);
-    nats.run("results", &[]).expect(0).expect_stderr(&["no result yet for 1 job"]);
+    nats.run("results", &[]).expect(1).expect_stderr(&["no result yet for 1 job"]);
     let _worker = nats.worker(&["echo"]);
     for list in ["c\n", "c\n", "d\n", "c\n"] {
         let submitted = nats.submit(list);
@@ -199,7 +199,7 @@ fn other_program_can_publish_a_job() {
     let huge = format!("PUB worker-pool.q.jobs.web {0}\r\n{1}\r\n", 1 << 20, "x".repeat(1 << 20));
     assert!(nats.send(&format!("{huge}PUB worker-pool.q.jobs.web 5\r\nhello\r\nPING\r\n")).any(|line| line == "PONG"));
     eventually("two stored jobs", || if nats.stored_jobs() == 2 { Ok(()) } else { Err("fewer") });
-    nats.run("results", &["--run", "web"]).expect(0).expect_stderr(&["no result yet for 2 jobs"]);
+    nats.run("results", &["--run", "web"]).expect(1).expect_stderr(&["no result yet for 2 jobs"]);
     let _worker = nats.worker(&["-j", "1", "echo"]);
     assert_eq!(
         nats.run("results", &["--run", "web", "--follow"]).expect(1).expect_stderr(&["too long"]).stdout,

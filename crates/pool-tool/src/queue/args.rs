@@ -96,7 +96,8 @@ pub(crate) enum Command {
 pub(crate) struct Address {
     #[arg(value_name = "QUEUE_URL", value_parser = UrlParser)]
     #[arg(
-        help = "The queue: nats://[USER:PASSWORD@]HOST[:PORT]/NAME, or tls://..; separate the hosts of a cluster with commas"
+        help = "The queue: nats://[USER:PASSWORD@]HOST[:PORT]/NAME, tls://.., or env:VARIABLE to hide a password; separate the \
+                hosts of a cluster with commas"
     )]
     pub(super) url: QueueUrl,
     /// Log in with this credentials file of NATS
@@ -168,6 +169,14 @@ pub(crate) struct Dead {
 }
 
 impl Command {
+    pub(crate) const fn only_prints(&self) -> bool {
+        match self {
+            Self::Results(_) | Self::Runs(_) => true,
+            Self::Dead(options) => !options.again,
+            Self::Submit(_) | Self::Work(_) | Self::Cancel(_) => false,
+        }
+    }
+
     /// Rejects the options for tables that `restrict` lets pass, with advice that clap cannot give.
     pub(super) fn reject_csv(&self) -> Result<(), Failure> {
         let is_table = match self {

@@ -21,6 +21,11 @@ use netbelt_cli::{Failure, Output};
 #[cfg(feature = "nats")]
 pub(super) async fn run(command: &Command, console: &Arc<Console>, output: &Output) -> Result<(), Failure> {
     command.reject_csv()?;
+    let output = &if command.only_prints() || matches!(command, Command::Work(_)) {
+        output.clone()
+    } else {
+        output.past_close()
+    };
     match command {
         Command::Submit(args) => commands::submit(args, output).await,
         Command::Work(args) => work::run(args, console, output).await,

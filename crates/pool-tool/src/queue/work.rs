@@ -12,6 +12,7 @@ use crate::console::Console;
 use crate::harness::{Harness, Parts, Stops};
 use netbelt_cli::{Failure, Kind, OrFail, Output};
 use netbelt_pool::capture::Spill;
+use netbelt_pool::process::Environment;
 use netbelt_pool::queue::delivery::Worker;
 use netbelt_pool::queue::repair::keep_repaired;
 use netbelt_pool::runner::job::Work;
@@ -23,6 +24,7 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     let (template, columns) = options.queue_template()?;
     let (workdir, workers, mut stops) = (options.open_workdir()?, options.workers(None)?, Stops::install(None)?);
+    stops.drains_at_sigterm = true;
     let connect = async {
         let mut queue = address.connect().await?;
         let is_new = address.explain(queue.create(*replicas).await)?;
@@ -45,8 +47,9 @@ pub(super) async fn run(
         return Err(Failure::local(format!("cannot run {}: it is not executable. Use chmod +x", program.display())));
     }
 
+    let environment = Environment { added: Vec::new(), removed: address.url.secret_variable.clone().map(Into::into) };
     // A result names the file of a long output.
-    let parts = Parts { template, tag: None, hosts: None, results: None, spill: Spill::Named, tmpdir: None };
+    let parts = Parts { template, tag: None, hosts: None, results: None, spill: Spill::Named, environment };
     let mut harness = Harness::new(options, parts, workers, console, output)?;
     (harness.printer.joblog, harness.printer.has_multiple_values) = (joblog, columns.is_some());
     let work = Arc::clone(&harness.printer.work);
@@ -81,8 +84,8 @@ fn warn_of_quotes(work: &Work, job: &str) {
 /// Prints the summary of a worker that was stopped while it was connecting.
 fn print_empty_summary(output: &Output) -> Result<(), Failure> {
     let summary = json!({
-        "event": "summary", "jobs": 0, "ok": 0, "failed": 0, "timeout": 0, "cancelled": 0, "skipped": 0, "not_started": 0, "seconds": 0.0,
-        "halted": false, "interrupted": true,
+        "event": "summary", "jobs": 0, "ok": 0, "failed": 0, "timeout": 0, "cancelled": 0, "skipped": 0, "skipped_failed": 0,
+        "not_started": 0, "seconds": 0.0, "halted": false, "interrupted": true,
     });
     if output.is_json() { output.line(&summary.to_string()) } else { Ok(()) }
 }

@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use super::messages::{self, Base64, Event, HEARTBEAT, Order, Request, Setup, VERSION};
 use crate::capture::{Capture, Lines, Live};
 use crate::files;
-use crate::process::{self, Extras, Limits, Streams};
+use crate::process::{self, Environment, Extras, Limits, Streams};
 use crate::runner::ending::{AttemptResult, Status};
 use crate::runner::job;
 use crate::runner::local::Local;
@@ -106,7 +106,8 @@ impl Agent {
                 let text = |bytes: &Base64| OsString::from_vec(bytes.0.clone());
                 let given = self.setup.iter().flat_map(|setup| &setup.variables_base64);
                 let variables = given.map(|(name, value)| (text(name), text(value))).chain(job::variables(job, worker));
-                let extras = Extras { variables: variables.collect(), ..Extras::default() };
+                let environment = Environment { added: variables.collect(), removed: None };
+                let extras = Extras { environment, ..Extras::default() };
                 self.jobs.spawn(self.runner.clone().run(job, command, extras));
             }
             Request::Order { order } => self.apply_order(order),
