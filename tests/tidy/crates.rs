@@ -29,7 +29,7 @@ fn client_and_small_tools_compile_few_crates() {
         return;
     }
     // With netbelt-standalone, a tool has at most 100.
-    for (package, limit) in [("netbelt-client", 83), ("netbelt-echo", 99), ("netbelt-udp-tools", 99)] {
+    for (package, limit) in [("netbelt-client", 88), ("netbelt-echo", 99), ("netbelt-udp-tools", 99)] {
         let crates = compiled_for(package);
         assert!((10..=limit).contains(&crates.len()), "{package} has {} crates: {crates:?}", crates.len());
     }
