@@ -71,7 +71,7 @@ for round in $(seq "$rounds"); do
                 record "$mode, clients: $clients: reads/s of the leader" "$program" \
                     "$("$WRITE_LOAD" replica-read "127.0.0.1:$port" "$clients" 2 0 | cut -f 1)"
             done
-            stop_with KILL # after SIGTERM, a leader without a follower takes 5 s to stop
+            stop_with KILL
             rm -rf "$dir/data"
         done
     done

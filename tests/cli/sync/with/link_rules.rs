@@ -220,6 +220,8 @@ fn one_file_system_names_each_mount_point_and_keeps_it_empty() {
     let site = Site::new();
     site.shell("mkdir -p docs/later docs/bound other; echo 1 | tee docs/a docs/later/a other/a");
     let Some(_bound) = Mount::bind(&site.path("other"), &site.path("docs/bound")) else { return };
+    // On other systems, each mount has its own device number.
+    let _portable = netbelt_os::is_portable().then(|| Mount::tmpfs(&site.path("docs/bound"), "1m"));
     assert!(site.back_up("-x").contains("bound (--one-file-system)"));
     let _later = Mount::tmpfs(&site.path("docs/later"), "1m");
     site.shell("echo 2 >docs/later/b");

@@ -399,6 +399,7 @@ impl<'a> Life<'a> {
         for (day, &step) in steps.iter().enumerate() {
             if upgrade == Some(day) {
                 self.install(current, current);
+                self.may_warn = true; // the backup's directory is closed now
             } else if day > 0 {
                 self.move_house(day);
             }
