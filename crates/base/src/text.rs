@@ -52,7 +52,7 @@ pub fn decode(bytes: &[u8]) -> io::Result<Vec<u8>> {
     if text.contains(&0) {
         return Err(Error::Nul.into());
     }
-    let lines = text.split_inclusive(|byte| *byte == b'\n');
+    let lines = text.split_inclusive(|byte| matches!(byte, b'\n' | b'\r'));
     Ok(lines.flat_map(without_marks).copied().collect())
 }
 

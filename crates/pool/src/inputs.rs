@@ -92,6 +92,8 @@ pub struct Inputs {
     is_counted: bool,
     /// True after the warning that a skipped line has shifted a batch.
     has_warned: bool,
+    /// True if a line of a source in `others` has ended with CRLF.
+    others_have_returns: bool,
     warnings: Vec<String>,
 }
 
@@ -138,6 +140,7 @@ impl Inputs {
         let sources = if sources.is_empty() { &[Source::Stdin] } else { sources };
         let (mut names, mut warnings, mut first, mut origin) = (Vec::new(), Vec::new(), None, Origin::Linked);
         let mut others = Vec::<Table>::new();
+        let mut others_have_returns = false;
         for (nth, source) in sources.iter().enumerate() {
             let failed = |error| Error::Read { from: source.to_string(), error };
             let (mut rows, from) = source.open(&layout.dialect).map_err(failed)?;
@@ -151,6 +154,7 @@ impl Inputs {
                 continue;
             }
             let table = source.read(&mut rows)?;
+            others_have_returns |= rows.has_returns;
             warnings.extend(rows.warnings.iter().map(|warning| format!("{source}: {warning}")));
             if let Some(line) = table.gap.filter(|_| is_paired) {
                 let why = format!("line {line} is blank, which would shift the pairs (remove it, or use --keep-blank)");
@@ -168,7 +172,12 @@ impl Inputs {
                 None => others.push(table),
             }
         }
-        Ok(Self { names, warnings, ..Self::new(first, sources[0].to_string(), origin, others.into(), layout) })
+        Ok(Self {
+            names,
+            warnings,
+            others_have_returns,
+            ..Self::new(first, sources[0].to_string(), origin, others.into(), layout)
+        })
     }
 
     fn new(first: Option<Rows>, source_name: String, origin: Origin, others: Arc<[Table]>, layout: Layout) -> Self {
@@ -189,6 +198,7 @@ impl Inputs {
             spread: 1,
             is_counted: false,
             has_warned: false,
+            others_have_returns: false,
             warnings: Vec::new(),
         }
     }
@@ -239,18 +249,21 @@ impl Inputs {
         (self.layout.lines == 1).then(|| self.position.map(|before| before.saturating_add(1)))
     }
 
-    /// Returns `values` as older job logs have them: with the blanks after commas, or with the carriage returns of CRLF.
-    pub fn untrimmed(&self, values: &[Vec<u8>]) -> Option<Values> {
-        let first = self.first.as_ref()?;
-        let padded = |(nth, value): (usize, &Vec<u8>)| [&b" "[..nth.min(1)], value].concat();
-        let ended = |(nth, value): (usize, &Vec<u8>)| {
-            [value, &b"\r"[..usize::from(nth % (self.others.len() + 1) == 0)]].concat()
+    /// Returns the forms in which older job logs can have `values`: with the blanks after commas, or with the CR of CRLF.
+    pub fn untrimmed(&self, values: &[Vec<u8>]) -> Vec<Values> {
+        let form = |change: &dyn Fn(usize, &[u8]) -> Vec<u8>| {
+            values.iter().enumerate().map(|(nth, it)| change(nth, it)).collect()
         };
-        match (first.trims(), first.has_returns) {
-            (true, _) => Some(values.iter().enumerate().map(padded).collect()),
-            (false, true) => Some(values.iter().enumerate().map(ended).collect()),
-            (false, false) => None,
+        if self.first.as_ref().is_some_and(Rows::trims) {
+            return vec![form(&|nth, value| [&b" "[..nth.min(1)], value].concat())];
+        } else if !self.others_have_returns && !self.first.as_ref().is_some_and(|first| first.has_returns) {
+            return Vec::new();
         }
+        // The sources can have different line ends, and a last line can lack its end. The lowest bit is for the last value.
+        let subsets: Vec<u64> = if values.len() <= 6 { (1..1 << values.len()).collect() } else { vec![!0, !1] };
+        let has_return = |subset: u64, nth: usize| subset >> (values.len() - 1 - nth).min(63) & 1 == 1;
+        let ended = |subset| form(&|nth, value| [value, &b"\r"[..usize::from(has_return(subset, nth))]].concat());
+        subsets.into_iter().map(ended).collect()
     }
 
     /// Returns a `Count`, which computes the total number of jobs. Call this only once: a second `Count` reports the total as unknown.

@@ -34,7 +34,8 @@ pub(super) async fn transaction(argument: OsString) -> Result<Vec<u8>, Failure> 
         return Ok(argument.into_vec());
     }
     let bytes = read(argument, "transaction", MAX_TXN_JSON_BYTES).await?;
-    text::decode(&bytes).map_err(|error| Failure::of(Kind::Usage, error).context("the transaction is not JSON"))
+    let text = text::decode(&bytes).and_then(|text| String::from_utf8(text).map_err(io::Error::other));
+    text.map(String::into_bytes).map_err(|error| Failure::of(Kind::Usage, error).context("the transaction is not JSON"))
 }
 
 /// Reads a file, or stdin for `-`. Uses another thread, so that the runtime's thread can still handle signals.

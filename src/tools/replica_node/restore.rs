@@ -113,11 +113,12 @@ fn read(from: impl Read, file: &Path, writes: &mut Writes) -> Result<(), Failure
             line_reader::Line::TooLong(_) => return Err(bad(Failure::new(Kind::No, "it is longer than 64 MiB"))),
             line_reader::Line::Whole(line) | line_reader::Line::Unterminated(line) => line,
         };
-        if line.trim_ascii().is_empty() {
+        let line = str::from_utf8(&line).or_fail(Kind::Local).map_err(bad)?;
+        if line.trim().is_empty() {
             continue;
         }
         let Line { key, value, deleted, term, offset, complete } =
-            serde_json::from_slice(&line).or_fail(Kind::No).map_err(bad)?;
+            serde_json::from_str(line).or_fail(Kind::No).map_err(bad)?;
         let position = (term.unwrap_or(0), offset.unwrap_or(0));
         match key {
             Some(key) if key.is_empty() && deleted => {} // a skip of versions that was rolled back

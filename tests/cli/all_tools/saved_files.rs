@@ -34,7 +34,7 @@ fn file_is_decoded_by_its_mark_alone() {
         ("netsim raft --script file".to_owned(), "nodes 3\nstate\n", "follower"),
         (format!("raft-ctl --nodes {} txn file", raft.addr), "{\"then\":[]}\n", "ok"),
         (format!("replica-node restore {} file --force", replica.addr), "{\"key\":\"a\",\"value\":1}\n", "1 key"),
-        ("sync-peer once from --with to --send-only --exclude-file file".to_owned(), "é\n", "0 files"),
+        ("sync-peer once from --with to --send-only --exclude-file file".to_owned(), "é\n", "ready"),
     ] {
         let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
         for content in [marked.as_bytes(), &utf16(&marked)] {
@@ -44,6 +44,7 @@ fn file_is_decoded_by_its_mark_alone() {
         let result = run_with_file(dir.path(), &line, &utf16(text));
         assert!(result.code != Some(0) && result.stderr.contains("without a byte-order mark"), "{line}: {result:?}");
     }
+    assert!(!dir.path().join("to/é").exists());
 }
 
 #[test]

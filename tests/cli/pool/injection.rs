@@ -226,8 +226,9 @@ fn interpreter_gets_only_a_plain_value_in_its_code() {
     }
     for words in [&["awk", r#"BEGIN { print "{}" }"#][..], &[r#"awk 'BEGIN { print "{}" }'"#]] {
         let result = run_pool("a@b\nsub/é-1_2.txt\n", words).expect(1);
-        assert_eq!(result.expect_stderr(&["job 1 (a@b)", "awk -v name={}"]).stdout, "sub/é-1_2.txt\n");
+        assert_eq!(result.expect_stderr(&["job 1 (a@b)", "env name={} awk"]).stdout, "sub/é-1_2.txt\n");
     }
-    assert_eq!(run_pool("a@b \"", &["awk", "-v", "name={}", "BEGIN { print name }"]).expect(0).stdout, "a@b \"\n");
+    let remedy = ["env", "name={}", "awk", r#"BEGIN { print ENVIRON["name"] }"#];
+    assert_eq!(run_pool(r#"a@b "\t"#, &remedy).expect(0).stdout, "a@b \"\\t\n");
     assert_eq!(run_pool(r#"BEGIN { print "a b" }"#, &["awk"]).expect(0).stdout, "a b\n");
 }

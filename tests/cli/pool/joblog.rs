@@ -507,4 +507,7 @@ fn logged_job_with_a_carriage_return_is_skipped_while_the_list_has_it() {
     run_pool_in(dir.path(), "", &["--joblog", "log", "echo", ":::", "a\r"]).expect(0);
     let resume = |list| run_pool_in(dir.path(), list, &["--joblog", "log", "--resume", "echo"]).expect(0).stdout;
     assert_eq!((&*resume("a\r\nb\r\n"), &*resume("a\nb\n")), ("b\n", "a\n"));
+    run_pool_in(dir.path(), "", &["--joblog", "+log", "echo", ":::", "u", ":::", "x\r"]).expect(0);
+    let arguments = ["--joblog", "log", "--resume", "echo", ":::", "u", "::::", "-"];
+    assert_eq!(run_pool_in(dir.path(), "x\r\ny\r\n", &arguments).expect(0).stdout, "u y\n");
 }

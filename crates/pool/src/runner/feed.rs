@@ -148,5 +148,5 @@ fn has_form(
         template.identities(values, number).any(|command| accepts(&quote::line(&command)))
             || template.inlined(values, number).is_some_and(|script| accepts(&script))
     };
-    has(values) || inputs.untrimmed(values).is_some_and(|values| has(&values))
+    has(values) || inputs.untrimmed(values).iter().any(|values| has(values))
 }

@@ -1,7 +1,7 @@
 //! Finds the code in a command of an interpreter that is not a shell. No quoting is right for all of these languages.
 
 use super::programs::unwrapped;
-use super::scan::{Command, Word};
+use super::scan::Word;
 
 /// The command line of an interpreter. Each string lists the letters of short options.
 struct Interpreter {
@@ -19,7 +19,9 @@ struct Interpreter {
 
 fn interpreter(name: &[u8]) -> Option<Interpreter> {
     let version = name.iter().rev().take_while(|byte| byte.is_ascii_digit() || **byte == b'.').count();
-    let perl = "env NEW={} perl -pe 's/old/$ENV{NEW}/'";
+    let perl = "env NEW={} perl -pe 's/old/$ENV{\"NEW\"}/'";
+    // `awk -v` would interpret the backslashes of the value.
+    let awk = r#"env name={} awk '{ print ENVIRON["name"] }'"#;
     let (code, valued, attached, runs_operand, example) = match &name[..name.len() - version] {
         b"python" | b"pypy" => ("c", "WX", "m", false, "python3 -c 'import sys; print(sys.argv[1])' {}"),
         b"perl" => ("eE", "I", "CDFMVdimx", false, "perl -e 'print $ARGV[0]' -- {}"),
@@ -28,7 +30,7 @@ fn interpreter(name: &[u8]) -> Option<Interpreter> {
         b"Rscript" => ("e", "", "", false, "Rscript -e 'print(commandArgs(TRUE)[1])' {}"),
         b"php" => ("r", "cd", "", false, "php -r 'echo $argv[1];' -- {}"),
         b"sed" | b"gsed" => ("e", "fl", "i", true, perl),
-        b"awk" | b"gawk" | b"mawk" | b"nawk" => ("e", "FWfilv", "", true, "awk -v name={} '{ print name }'"),
+        b"awk" | b"gawk" | b"mawk" | b"nawk" => ("e", "FWfilv", "", true, awk),
         b"jq" => ("", "Lf", "", true, "jq --arg name {} '.[$name]'"),
         _ => return None,
     };
@@ -36,15 +38,36 @@ fn interpreter(name: &[u8]) -> Option<Interpreter> {
     Some(Interpreter { code, valued, attached, runs_operand, example })
 }
 
-/// Returns the words of `command` that are such code, and an example that passes an argument to the interpreter.
-pub(super) fn code(command: &Command) -> Option<(Vec<&Word>, &'static str)> {
-    let (program, arguments) = unwrapped(&command.words).split_first()?;
+/// The places from which an interpreter takes its code.
+pub(super) struct Code<'a> {
+    pub(super) words: Vec<&'a Word>,
+    pub(super) is_on_stdin: bool,
+    /// A command that passes the job as an argument.
+    pub(super) example: &'static str,
+}
+
+/// Returns the code of the command's interpreter, or of those in the actions of `find`.
+pub(super) fn code(words: &[Word]) -> Vec<Code<'_>> {
+    let words = unwrapped(words);
+    let is_find = words.first().is_some_and(|program| program.name() == b"find");
+    let is_action = |word: &Word| is_find && (word.text.starts_with(b"-exec") || word.text.starts_with(b"-ok"));
+    words.split(is_action).filter_map(|command| of_interpreter(unwrapped(command))).collect()
+}
+
+fn is_stdin(file: &Word) -> bool {
+    matches!(&file.text[..], b"-" | b"/dev/stdin")
+}
+
+fn of_interpreter(words: &[Word]) -> Option<Code<'_>> {
+    let (program, arguments) = words.split_first()?;
     let Interpreter { code: for_code, valued, attached, runs_operand, example } = interpreter(program.name())?;
     let mut arguments = arguments.iter();
     let mut code = Vec::new();
     let mut operand = None;
-    let mut has_file = false;
+    let mut file = None;
+    let mut follows_long_option = false;
     while let Some(word) = arguments.next() {
+        let may_be_value = std::mem::take(&mut follows_long_option);
         match &word.text[..] {
             [b'-', b'-', long @ ..] => {
                 let name = long.split(|byte| *byte == b'=').next().unwrap_or_default();
@@ -53,7 +76,8 @@ pub(super) fn code(command: &Command) -> Option<(Vec<&Word>, &'static str)> {
                     b"eval" | b"print" | b"expression" | b"source" => code.push(word),
                     b"arg" | b"argjson" | b"rawfile" | b"slurpfile" => _ = arguments.nth(1),
                     b"indent" | b"assign" | b"field-separator" | b"require" if name == long => _ = arguments.next(),
-                    _ => has_file |= matches!(name, b"file" | b"from-file"),
+                    b"file" | b"from-file" => file = if name == long { arguments.next() } else { Some(word) },
+                    _ => follows_long_option = name == long && !long.is_empty(),
                 }
             }
             [b'-', letters @ ..] if !letters.is_empty() => {
@@ -64,37 +88,38 @@ pub(super) fn code(command: &Command) -> Option<(Vec<&Word>, &'static str)> {
                 let is_separate = rest.iter().all(|it| for_code.contains(it)) && !attached.contains(&letter);
                 let value = if is_separate { arguments.next() } else { Some(word) };
                 code.extend(value.filter(|_| for_code.contains(&letter)));
-                has_file |= runs_operand && letter == b'f';
+                file = value.filter(|_| runs_operand && letter == b'f').or(file);
             }
             [] => {} // BSD's `sed -i ''`
             _ if runs_operand => operand = operand.or(Some(word)),
-            file => {
-                has_file = file != b"-";
-                break;
+            _ => {
+                file = Some(word);
+                if !may_be_value {
+                    break;
+                }
             }
         }
     }
-    if code.is_empty() && !has_file {
-        code.extend(operand.into_iter().chain(command.inputs.iter().filter(|_| !runs_operand)));
-    }
-    Some((code, example))
+    let is_on_stdin = file.map_or(!runs_operand, is_stdin) && (runs_operand || code.is_empty());
+    code.extend(operand.filter(|_| code.is_empty() && file.is_none()));
+    Some(Code { words: code, is_on_stdin, example })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::scan::scan;
-    use super::*;
+    use super::super::{Guard, analyse};
 
     fn has_value_in_code(line: &str) -> bool {
-        let script = scan(line.replace('@', "\0").as_bytes());
-        code(&script.commands[0]).is_some_and(|(code, _)| code.iter().any(|word| !word.direct.is_empty()))
+        let usages = analyse(line.replace('@', "\0").replace('!', "|").as_bytes()).unwrap().usages;
+        usages.iter().any(|usage| matches!(usage.guards[..], [Guard::Name(_), ..]))
     }
 
     #[test]
     fn code_is_found_in_each_spelling() {
-        let lines = "python3.13 -u -W ignore -c x@|sudo python -cx@|python3 <<E\n@\nE|python3 - a <<<@|perl -MSome::Module -lne x@|\
+        let lines = "python3.13 -u -W ignore -c x@|sudo python -cx@|python3 <<E\n@\nE|python3 - a <<<x@|perl -MSome::Module -lne x@|\
             perl -pi.bake -e x@|ruby -r json -e x@|node -pe x@|node --eval=x@|Rscript -e 1 -e x@|php -r x@|sed -i '' x@|sed -nE x@ f|\
-            sed f -e p --expression x@|sed -ex@|gawk -i inplace -F , -v a=b x@|awk -- x@|jq -er --indent 2 --arg a b x@";
+            sed f -e p --expression x@|sed -ex@|gawk -i inplace -F , -v a=b x@|awk -- x@|jq -er --indent 2 --arg a b x@|\
+            sed x$(basename @)|echo x@ ! python3|sed -f - <<<x@|node --input-type module -e x@|find -exec perl -e x@ +";
         for line in lines.split('|') {
             assert!(has_value_in_code(line), "{line}");
         }
@@ -102,8 +127,9 @@ mod tests {
 
     #[test]
     fn arguments_and_input_are_not_code() {
-        let lines = "python3 -c x @|python3 tool -c @|python3 -m pip -c @|python3 tool <<<@|perl -ne x <<<@|perl -i@ -pe x|sed x @|\
-            sed -i @ -e x|sed -f x @|sed --file=x @|awk -v a=@ x @|awk -F@ x <<<@|jq --arg a @ x @|jq -f x @|grep -e x@";
+        let lines = "python3 -c x @|python3 tool -c @|python3 -m pip -c @|python3 tool <<<x@|perl -ne x <<<x@|perl -i@ -pe x|sed x @|\
+            sed -i @ -e x|sed -f x @|sed --file=x @|awk -v a=@ x @|awk -F@ x <<<x@|jq --arg a @ x @|jq -f x @|grep -e x@|\
+            echo x@ ! sed p|cat x@ ! python3|python3 -c @|sed x x@";
         for line in lines.split('|') {
             assert!(!has_value_in_code(line), "{line}");
         }

@@ -51,7 +51,7 @@ fn rules_apply_in_every_encoding_and_line_end() {
         text.into(),
         format!("\u{feff}{text}").into(),
         text.replace('\n', "").into(),
-        "*.o \t\n\u{feff}.env\rschlüssel".into(),
+        "*.o \t\n\u{feff}.env\r\u{feff}schlüssel".into(),
         [b"# caf\xe9\n", text.as_bytes()].concat(),
         wide("\u{feff}", u16::to_le_bytes),
         wide("\u{feff}", u16::to_be_bytes),
