@@ -5,6 +5,7 @@ use std::future::poll_fn;
 use std::io;
 use std::task::Poll;
 
+use netbelt_base::signal_copies::SignalCopies;
 use netbelt_os::process::is_in_foreground;
 use netbelt_wire::defaults::GROUP_PAUSE;
 use rustix::process::Signal;
@@ -18,7 +19,10 @@ use crate::runner::signals::listen_unless_ignored;
 
 /// The signals that would end this process. Those that were ignored at its start, as by `nohup`, stay ignored, also for the command.
 #[derive(Debug)]
-pub struct Signals(Vec<(Signal, Listener)>);
+pub struct Signals {
+    listeners: Vec<(Signal, Listener)>,
+    copies: SignalCopies,
+}
 
 impl Signals {
     pub fn install() -> io::Result<Self> {
@@ -26,15 +30,24 @@ impl Signals {
         for signal in [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::USR1, Signal::USR2] {
             listeners.extend(listen_unless_ignored(signal)?.map(|listener| (signal, listener)));
         }
-        Ok(Self(listeners))
+        Ok(Self { listeners, copies: SignalCopies::default() })
     }
 
-    /// Cancel safe.
+    /// Drops the copies of a request to stop. Cancel safe.
     pub async fn next(&mut self) -> Signal {
+        loop {
+            let signal = self.receive().await;
+            if !matches!(signal, Signal::INT | Signal::TERM) || !self.copies.is_copy(signal.as_raw(), Instant::now()) {
+                return signal;
+            }
+        }
+    }
+
+    async fn receive(&mut self) -> Signal {
         poll_fn(|context| {
             let ready =
                 |(signal, listener): &mut (_, Listener)| listener.poll_recv(context).is_ready().then_some(*signal);
-            self.0.iter_mut().find_map(ready).map_or(Poll::Pending, Poll::Ready)
+            self.listeners.iter_mut().find_map(ready).map_or(Poll::Pending, Poll::Ready)
         })
         .await
     }
