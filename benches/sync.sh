@@ -380,6 +380,7 @@ backups() {
         night 'one changed'
         night restore restore
     done
+    chmod 700 data # a backup is closed to other users
     [ -z "$(rsync -ainO --delete --exclude /.sync data/ run/sync-peer/)" ] || fail "sync-peer made a wrong copy"
     mv data run/
     mv run done-backup
