@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use indicatif::ProgressBar;
 
-use super::stdio;
+use super::outlet;
 
 static SHOWN: Mutex<Option<ProgressBar>> = Mutex::new(None);
 
@@ -24,11 +24,11 @@ pub(super) struct Log;
 impl Write for Log {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let bar = shown().clone();
-        let write = || stdio::stderr().write_all(bytes).map(|()| bytes.len());
+        let write = || outlet::STDERR.write(bytes).map(|()| bytes.len());
         bar.map_or_else(write, |bar| bar.suspend(write))
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        stdio::stderr().flush()
+        Ok(())
     }
 }

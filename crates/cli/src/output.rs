@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use serde::Serialize;
 
 use super::stdio;
-use super::{Failure, Kind, escape, journal};
+use super::{Failure, Kind, escape, journal, outlet};
 
 /// Number of bytes that `Output::results` collects before it writes them.
 const BATCH_BYTES: usize = 64 << 10;
@@ -108,7 +108,7 @@ impl Output {
         match self.stream {
             Stream::Stdout => self.text(&format!("{line}\n")),
             Stream::Stderr => {
-                let _ = stdio::stderr().write_all(format!("{line}\n").as_bytes()); // a failure of stderr cannot be reported
+                let _ = outlet::STDERR.write(format!("{line}\n").as_bytes()); // a failure of stderr cannot be reported
                 Ok(())
             }
             Stream::Nowhere => Ok(()),
@@ -116,7 +116,7 @@ impl Output {
     }
 
     fn text(&self, text: &str) -> Result<(), Failure> {
-        match self.bytes(text.as_bytes()) {
+        match outlet::STDOUT.write(text.as_bytes()).map_err(stdout_failure) {
             Err(Failure { kind: Kind::ClosedPipe, .. }) if self.is_past_close => Ok(()),
             written => written,
         }
@@ -136,10 +136,7 @@ impl Output {
     ) -> Result<(), Failure> {
         let mut stdout = stdio::stdout();
         let written = write(&mut stdout).and_then(|()| stdout.flush());
-        written.map_err(|error| match error.kind() {
-            ErrorKind::BrokenPipe => Failure::new(Kind::ClosedPipe, ""),
-            _ => Failure::of(Kind::Local, error).context("cannot write to stdout"),
-        })
+        written.map_err(stdout_failure)
     }
 
     /// Prints the failure to stderr, and in JSON mode also to stdout. Returns the exit code.
@@ -148,7 +145,7 @@ impl Output {
         if kind != Kind::ClosedPipe && !message.is_empty() {
             let line = format!("{tool}: {}", escape::harmless(message));
             // A failure to write to stderr cannot be reported.
-            let _ = writeln!(stdio::stderr(), "{}", journal::mark(tracing::Level::ERROR, &line));
+            let _ = outlet::STDERR.write(format!("{}\n", journal::mark(tracing::Level::ERROR, &line)).as_bytes());
             self.error(failure);
         }
         ExitCode::from(kind.code())
@@ -159,5 +156,12 @@ impl Output {
         if self.json {
             let _ = self.line(&failure.json().to_string()); // a write error must not hide the original failure
         }
+    }
+}
+
+fn stdout_failure(error: io::Error) -> Failure {
+    match error.kind() {
+        ErrorKind::BrokenPipe => Failure::new(Kind::ClosedPipe, ""),
+        _ => Failure::of(Kind::Local, error).context("cannot write to stdout"),
     }
 }

@@ -37,8 +37,12 @@ impl Tool for Invocation {
         &self.common
     }
 
+    fn is_node(&self) -> bool {
+        matches!(self.action, Action::Serve(_))
+    }
+
     async fn run(self, output: &Output) -> Result<(), Failure> {
-        let output = &if matches!(self.action, Action::Serve(_)) { output.clone() } else { output.past_close() };
+        let output = &if self.is_node() { output.clone() } else { output.past_close() };
         match self.action {
             Action::Serve(args) => serve::run(*args, output).await,
             Action::Keygen(options) => keygen::run(&options, output),

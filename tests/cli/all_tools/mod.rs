@@ -22,4 +22,5 @@ mod stdio;
 mod stored_formats;
 mod systemd_units;
 pub(crate) mod tutorials;
+mod unread_output;
 mod usage;

@@ -95,6 +95,10 @@ impl Tool for Invocation {
         &self.common
     }
 
+    fn is_node(&self) -> bool {
+        true
+    }
+
     async fn run(self, output: &Output) -> Result<(), Failure> {
         let (stop, settings) = (signals::stop_token()?, self.settings?);
         let (site, config) = translate(&settings, &stop).await.map_err(|failure| settings.reword(failure))?;
