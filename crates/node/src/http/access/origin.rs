@@ -5,19 +5,22 @@
 //! the same host (`same-site`) is also rejected, because that port may serve untrusted content.
 //!
 //! A page can also point its own domain at 127.0.0.1 and then read responses as the same origin (DNS rebinding). On loopback, a node
-//! therefore accepts only IP addresses and its own names in `Host`. On other interfaces, the name is not checked.
+//! therefore accepts only IP addresses and its own names in `Host`. On other interfaces, which a container's published port
+//! reaches, it checks the name for a browser without TLS. Programs and probes may use any name there.
 //!
 //! Peer connections skip these checks. [`crate::http::upgrade`] handles them.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use hyper::header::{HOST, HeaderName, HeaderValue, ORIGIN, TE};
+use hyper::header::{ACCEPT_LANGUAGE, HOST, HeaderName, HeaderValue, ORIGIN, TE};
 use hyper::{Request, StatusCode, Version};
 
 use crate::http::etcd::status::is_grpc;
+use crate::http::monitoring::probe;
 use crate::http::reply::Refusal;
 use crate::http::upgrade::{self, PeerProtocol};
 
+const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 /// Rejects a request if it is cross-origin or names an unknown host. `addr` and `names` are this node's address and host names. A peer's
@@ -32,11 +35,20 @@ pub(crate) fn check<B>(
     if is_plain(request, addr) || upgrade::is_from_peer(request, protocol) {
         return Ok(());
     }
-    check_client(request, on_loopback, names)
+    check_client(request, on_loopback || may_be_rebound(request), names)
+}
+
+/// Returns true for a browser without TLS. A page cannot remove `Accept-Language`. `Sec-Fetch-Mode` is sent only with TLS, whose
+/// certificate binds the name, and by Node.js.
+fn may_be_rebound<B>(request: &Request<B>) -> bool {
+    let headers = request.headers();
+    headers.contains_key(ACCEPT_LANGUAGE)
+        && !headers.contains_key(SEC_FETCH_MODE)
+        && !probe::is_check(request.uri().path())
 }
 
 /// Like [`check`], but for a server that has no peers.
-pub(crate) fn check_client<B>(request: &Request<B>, on_loopback: bool, names: &[String]) -> Result<(), Refusal> {
+pub(crate) fn check_client<B>(request: &Request<B>, checks_name: bool, names: &[String]) -> Result<(), Refusal> {
     let headers = request.headers();
     // Browsers mark their requests, or cannot send gRPC at all. Its clients name anything as the host, such as a list of endpoints.
     let is_marked = headers.keys().any(|name| *name == ORIGIN || *name == SEC_FETCH_SITE);
@@ -53,7 +65,7 @@ pub(crate) fn check_client<B>(request: &Request<B>, on_loopback: bool, names: &[
     if let Some(origin) = headers.get_all(ORIGIN).iter().find(is_other) {
         return Err(cross_origin_error(&format!("Origin: {}", excerpt(origin.as_bytes()))));
     }
-    check_host_name(host, on_loopback, names)
+    check_host_name(host, checks_name, names)
 }
 
 /// Rejects a request if its host name is unknown. Unlike [`check`], allows cross-origin requests.
@@ -70,9 +82,9 @@ pub(crate) fn check_host<B>(
     check_host_name(host_of(request)?, on_loopback, names)
 }
 
-fn check_host_name(host: Option<Authority<'_>>, on_loopback: bool, names: &[String]) -> Result<(), Refusal> {
+fn check_host_name(host: Option<Authority<'_>>, checks_name: bool, names: &[String]) -> Result<(), Refusal> {
     let Some(Authority { host, .. }) = host else { return Ok(()) };
-    if on_loopback && !is_address(host) && !is_own_name(host, names) {
+    if checks_name && !is_address(host) && !is_own_name(host, names) {
         let names: String = names.iter().filter(|name| *name != "localhost").map(|name| format!(", {name}")).collect();
         let message = format!(
             "{} is not a name of this node, which answers to its IP address, localhost{names}. Use one of these, or start the \
@@ -180,4 +192,26 @@ fn is_own_name(host: &str, names: &[String]) -> bool {
 /// Quotes the first 80 characters of untrusted input for an error message.
 fn excerpt(bytes: &[u8]) -> String {
     format!("{:?}", String::from_utf8_lossy(bytes).chars().take(80).collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_browser_without_tls_needs_a_known_name_off_loopback() {
+        let is_served = |path, host, headers: &[&str]| {
+            let request = headers.iter().fold(Request::get(path).header(HOST, host), |it, name| it.header(*name, "x"));
+            let request = request.body(()).unwrap();
+            check_client(&request, may_be_rebound(&request), &["ours".to_owned()]).is_ok()
+        };
+        assert!(!is_served("/kv/a", "other", &["accept-language"]));
+        assert!(
+            is_served("/kv/a", "ours", &["accept-language"]) && is_served("/kv/a", "192.0.2.1", &["accept-language"])
+        );
+        assert!(
+            is_served("/kv/a", "other", &[]) && is_served("/kv/a", "other", &["accept-language", "sec-fetch-mode"])
+        );
+        assert!(is_served("/livez", "other", &["accept-language"]));
+    }
 }
