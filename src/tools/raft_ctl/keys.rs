@@ -1,7 +1,7 @@
 //! `raft-ctl set`, `cas`, `get`, `del` and `list`.
 
 use std::ffi::OsString;
-use std::io::IsTerminal;
+use std::io::{self, IsTerminal, Seek, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
 
@@ -11,11 +11,16 @@ use serde_json::{Value, json};
 use super::failure::of_write;
 use super::input::{self, key};
 use crate::command::escape::{escaped_bytes, harmless_bytes};
-use crate::command::{Failure, Output, args};
+use crate::command::{Failure, OrFail, Output, args};
 use crate::defaults::{LIST_LIMIT, MAX_LIST_LIMIT};
 use crate::tools::remedies::of_client;
+use netbelt_base::threads;
 use netbelt_client::binary::with_bytes;
-use netbelt_client::{Client, Condition, Error, Item, LeaseId, Lifetime};
+use netbelt_client::{Client, Condition, Item, LeaseId, Lifetime};
+
+/// A longer list waits in a temporary file.
+const LIST_MEMORY: usize = 8 << 20;
+const SPOOL_FAILED: &str = "cannot keep the list in a temporary file (TMPDIR sets its directory)";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Set {
@@ -149,7 +154,7 @@ pub(super) async fn get(mut client: Client, options: &Get, output: &Output) -> R
     let item = client.get_at(key, options.read.at).await.map_err(of_client)?.ok_or_else(|| not_found(key))?;
     if options.raw {
         output.bytes(&item.value)
-    } else if output.is_json() || std::io::stdout().is_terminal() {
+    } else if output.is_json() || io::stdout().is_terminal() {
         output.result(&item, || harmless_bytes(&item.value))
     } else {
         output.bytes(&[&item.value[..], b"\n"].concat())
@@ -176,32 +181,31 @@ fn not_found(key: &[u8]) -> Failure {
     Failure::not_found(format!("key not found: {}", escaped_bytes(key)))
 }
 
-/// Lists the keys at one version, and prints each page as it arrives.
+/// Lists the keys at one version. All pages are read first, because a slow reader would let the store compact that version.
 pub(super) async fn list(mut client: Client, options: &List, output: &Output) -> Result<(), Failure> {
     client.stale = options.read.stale;
     let (mut left, mut after, mut version) = (options.limit.unwrap_or(usize::MAX), None, options.read.at);
     let most = if options.limit.is_some() { LIST_LIMIT } else { MAX_LIST_LIMIT };
+    let mut spool = tempfile::spooled_tempfile(LIST_MEMORY);
     while left > 0 {
-        let page = match client.page(options.prefix.as_bytes(), after.as_deref(), left.min(most), version).await {
-            // A slow reader must be able to list a busy store, and the printed pages cannot be taken back.
-            Err(error @ (Error::Compacted(_) | Error::Future(_) | Error::TooOld(_))) if options.read.at.is_none() => {
-                let Some(first) = version.take() else { return Err(of_client(error)) };
-                tracing::warn!("cannot finish the list at version {first}: {error}. The rest is from another version");
-                continue;
-            }
-            result => result.map_err(of_client)?,
+        let page = client.page(options.prefix.as_bytes(), after.as_deref(), left.min(most), version).await;
+        let page = page.map_err(of_client)?;
+        let line = |item: &Item| match (output.is_json(), options.keys) {
+            (true, true) => pair("key", &item.key, "version", item.version).to_string(),
+            (true, false) => serde_json::to_string(item).expect("an item is JSON"),
+            (false, true) => escaped_bytes(&item.key),
+            (false, false) => row(item),
         };
-        for item in &page.items {
-            if options.keys {
-                output.result(&pair("key", &item.key, "version", item.version), || escaped_bytes(&item.key))?;
-            } else {
-                output.result(item, || row(item))?;
-            }
-        }
+        let lines: String = page.items.iter().map(|item| line(item) + "\n").collect();
+        spool.write_all(lines.as_bytes()).or_local(|| SPOOL_FAILED)?;
         left = if page.next.is_some() { left.saturating_sub(page.items.len()) } else { 0 };
         (after, version) = (page.next, page.version);
     }
-    Ok(())
+    spool.rewind().or_local(|| SPOOL_FAILED)?;
+    // Another thread writes, so that a signal is handled while the reader stalls.
+    let output = output.clone();
+    let print = move || Ok(output.write_with(|stdout| io::copy(&mut spool, stdout).map(drop)));
+    threads::blocking("output", print).await?
 }
 
 /// Returns an object with a field for `bytes`, followed by another field.

@@ -15,6 +15,7 @@ use crate::defaults::STATUS_TIMEOUT;
 use crate::tools::client::has_answered;
 use crate::tools::remedies::of_client;
 use crate::tools::status_table::{Table, UNREACHABLE, cell};
+use netbelt_base::address::resolve;
 use netbelt_base::helpers::timestamp;
 use netbelt_client::{Client, Error, Status, Statuses};
 
@@ -74,7 +75,30 @@ async fn distinct(client: &Client) -> Statuses {
     let repeated: Vec<_> = repeated.collect();
     nodes.retain(|addr, _| !repeated.contains(addr));
     retry_at_client_ports(client, &mut nodes).await;
+    remove_aliases(&mut nodes, asked).await;
     nodes
+}
+
+/// Keeps one address of a node that has answered at several, and prefers one that was `asked`.
+async fn remove_aliases(nodes: &mut Statuses, asked: &[String]) {
+    let mut answered: Vec<_> =
+        nodes.iter().filter_map(|(addr, it)| Some((addr.clone(), it.as_ref().ok()?.raft()))).collect();
+    answered.sort_by_key(|(addr, _)| !asked.contains(addr));
+    for (nth, (addr, status)) in answered.iter().enumerate() {
+        for (earlier, other) in answered[..nth].iter().filter(|(_, other)| other.incarnation == status.incarnation) {
+            // A running copy of a directory has its incarnation, but the peers reject it, so its state differs.
+            let is_alike =
+                (&other.state, other.term, &other.health.text) == (&status.state, status.term, &status.health.text);
+            if is_alike && other.leader_id.is_some() && other.members.len() > 1 || is_same_place(addr, earlier).await {
+                nodes.remove(addr);
+            }
+        }
+    }
+}
+
+async fn is_same_place(one: &str, other: &str) -> bool {
+    let (Ok(one), Ok(other)) = tokio::join!(resolve(one), resolve(other)) else { return false };
+    one.iter().any(|addr| other.contains(addr))
 }
 
 /// A peer port with an operator's certificates refuses this program, although its node works.

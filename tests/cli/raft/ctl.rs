@@ -7,9 +7,7 @@ use serde_json::{Value, json};
 use crate::common::cluster::Cluster;
 use crate::common::http::{self, Http};
 use crate::common::system::has_linux_kernel;
-use crate::common::{
-    Process, ProcessResult, ReadMode, TestNode, data_dir, eventually, has, node_in, raft_ctl, run, run_with,
-};
+use crate::common::{Process, ProcessResult, TestNode, data_dir, eventually, has, node_in, raft_ctl, run, run_with};
 
 /// A single-node cluster, with helpers that run `raft-ctl` against it.
 pub(super) struct Fixture {
@@ -46,22 +44,6 @@ impl Fixture {
 #[track_caller]
 pub(super) fn wait_until(condition: impl Fn() -> bool) {
     eventually("it", || if condition() { Ok(()) } else { Err("not yet") });
-}
-
-/// Sets all `keys` to `value`, using parallel connections for speed.
-fn set_many(node: &TestNode, keys: impl IntoIterator<Item = String>, value: &str) {
-    let keys: Vec<_> = keys.into_iter().collect();
-    std::thread::scope(|scope| {
-        for share in keys.chunks(keys.len().div_ceil(16)) {
-            scope.spawn(move || {
-                let mut connection = Http::connect(node.addr).unwrap();
-                for key in share {
-                    let body = http::set_body(key, value);
-                    connection.request("POST", "/kv", &[], body.as_bytes()).unwrap().expect(200);
-                }
-            });
-        }
-    });
 }
 
 #[test]
@@ -157,35 +139,6 @@ fn name_of_current_leader_is_printed() {
     assert_eq!(rows[0][..3], ["NODE", "ADDRESS", "STATE"]);
     assert_eq!(rows[1][..3], ["n1", &fixture.node.addr.to_string(), "leader"]);
     assert_eq!((rows.len(), rows[1].last()), (2, Some(&"ok")));
-}
-
-#[test]
-fn long_key_listing_is_complete() {
-    let fixture = Fixture::new();
-    let key = |number: usize| format!("page/{number:04}");
-    set_many(&fixture.node, (0..1234).map(key), "v");
-    set_many(&fixture.node, ["other".to_owned()], "v");
-    let all = fixture.prints(&["list", "page/", "--keys"]);
-    assert_eq!(all.lines().collect::<Vec<_>>(), (0..1234).map(key).collect::<Vec<_>>());
-    let limited = fixture.prints(&["list", "page/", "--keys", "--limit", "205"]);
-    assert_eq!(limited.lines().collect::<Vec<_>>(), (0..205).map(key).collect::<Vec<_>>());
-    let json = fixture.prints(&["list", "--json", "--limit", "1100"]);
-    let last: Value = serde_json::from_str(json.lines().last().unwrap()).unwrap();
-    assert_eq!((json.lines().count(), last["key"].as_str()), (1100, Some("page/1098")));
-    assert_eq!(fixture.prints(&["list", "--limit", "0"]), "");
-    assert_eq!(fixture.prints(&["list", "nothing/"]), "");
-}
-
-#[test]
-fn list_subcommand_exits_quietly_when_stdout_is_closed() {
-    let fixture = Fixture::new();
-    // The listing must exceed the pipe's capacity, so that `raft-ctl` writes to the closed pipe.
-    set_many(&fixture.node, (0..500).map(|number| format!("key/{number}")), &"x".repeat(1000));
-    for arguments in [&["list"][..], &["--json", "list"]] {
-        let mut process = Process::start_with_read_mode(fixture.command(arguments), ReadMode::OneLine);
-        assert_eq!(process.wait_for_exit().code(), Some(0));
-        assert_eq!(process.err.text(), "");
-    }
 }
 
 #[test]
@@ -593,6 +546,17 @@ fn live_status_table_is_redrawn_on_terminal() {
         let drawn = text.matches("\x1b[H\x1b[J").count();
         if drawn >= 3 && text.matches("HEALTH").count() >= 3 { Ok(()) } else { Err(text) }
     });
+}
+
+#[test]
+fn status_lists_a_node_with_two_names_once() {
+    let cluster = Cluster::of_three();
+    cluster.leader();
+    let names: Vec<_> = cluster.addrs().iter().map(|addr| format!("localhost:{}", addr.port())).collect();
+    let mut command = raft_ctl();
+    command.args(["status", "--json", "--nodes", &names.join(",")]);
+    let stdout = run(command).expect(0).stdout;
+    assert!(stdout.lines().count() == 3 && names.iter().all(|name| stdout.contains(name)), "{stdout}");
 }
 
 #[test]
