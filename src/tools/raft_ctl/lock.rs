@@ -4,26 +4,18 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use rustix::process::Signal;
-use serde_json::{Value, json};
+use serde_json::json;
 
+use super::holder::{self, Reporter};
 use crate::command::escape::{escaped, escaped_bytes};
-use crate::command::events::Events;
 use crate::command::signals::interruptible;
 use crate::command::{Code, Failure, Kind, OrFail, Output, args};
-use crate::pool::guard::command::CommandSpec;
-use crate::pool::guard::once::{self, Outcome, Signals};
-use crate::pool::guard::protocol::CommandExit;
-use crate::pool::guard::watchdog::Error;
+use crate::pool::guard::once::Signals;
 use crate::tools::guard::check_program;
 use crate::tools::remedies::of_client;
 use netbelt_client::binary::with_bytes;
 use netbelt_client::{Client, Contender, Lock, LockOptions};
 use netbelt_protocols::kv::lock::MAX_NAME_BYTES;
-
-/// SIGKILL comes this part of the time to live before the lease can end, because killing takes time and clocks drift.
-const MARGINS_PER_TTL: u32 = 10;
-/// How long the release of a lost lock may take. Its lease ends soon anyway.
-const LOST_RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
@@ -41,7 +33,7 @@ pub(super) struct Options {
     #[arg(value_parser = name)]
     name: String,
     /// How long the lock outlasts a holder that has died or is cut off. CMD survives an outage of about half this time
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = ttl)]
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = holder::ttl)]
     ttl: Duration,
     /// Give up after this time [default: never]
     #[arg(long, short, value_name = "DURATION", value_parser = args::duration_or_zero)]
@@ -73,31 +65,6 @@ fn name(text: &str) -> Result<String, String> {
     }
 }
 
-fn ttl(text: &str) -> Result<Duration, String> {
-    let (ttl, least) = (args::duration(text)?, LockOptions::MIN_TTL);
-    if ttl >= least { Ok(ttl) } else { Err(format!("at least {least:?}")) }
-}
-
-/// Prints without blocking, so that a stalled reader does not delay the keep-alives.
-struct Reporter<'a> {
-    events: Events,
-    is_json: bool,
-    options: &'a Options,
-}
-
-impl Reporter<'_> {
-    /// Prints `text` unless it is empty, or else the event with its `fields`.
-    fn print(&self, event: &str, fields: &[(&str, Value)], text: &str) {
-        let mut json = json!({ "event": event, "lock": self.options.name });
-        fields.iter().for_each(|(name, value)| json[name] = value.clone());
-        if self.is_json {
-            self.events.put(json.to_string());
-        } else if !text.is_empty() {
-            self.events.put(text.to_owned());
-        }
-    }
-}
-
 pub(super) async fn run(client: &Client, options: &Options, quiet: bool, output: &Output) -> Result<(), Failure> {
     if options.show {
         return interruptible(show(client, &options.name, output)).await;
@@ -110,7 +77,7 @@ pub(super) async fn run(client: &Client, options: &Options, quiet: bool, output:
         check_program(program)?;
     }
     let output = if options.command.is_empty() { output } else { &output.beside(quiet) };
-    let reporter = Reporter { events: Events::of_node(output)?, is_json: output.is_json(), options };
+    let reporter = Reporter::start(&options.name, output)?;
     let result = match acquire(client, options, &mut signals, &reporter).await {
         Ok(Some(lock)) => hold(lock, options, &mut signals, &reporter).await,
         Ok(None) if options.conflict_exit_code == 0 => {
@@ -128,7 +95,7 @@ pub(super) async fn run(client: &Client, options: &Options, quiet: bool, output:
         }
         Err(failure) => Err(failure),
     };
-    reporter.events.finish().await;
+    reporter.finish().await;
     result
 }
 
@@ -157,11 +124,9 @@ async fn acquire(
 
 /// Holds the lock until the command has ended, or else until a signal arrives, and then releases it.
 async fn hold(lock: Lock, options: &Options, signals: &mut Signals, reporter: &Reporter<'_>) -> Result<(), Failure> {
-    let name = escaped(&options.name);
-    let fields = [("key", lock.key().into()), ("token", lock.token().into()), ("lease", json!(lock.lease()))];
     let is_alone = options.command.is_empty();
-    let text = if is_alone { format!("holding the lock {name}, token {}", lock.token()) } else { String::new() };
-    reporter.print("acquired", &fields, &text);
+    let text = format!("holding the lock {}, token {}", escaped(&options.name), lock.token());
+    reporter.print("acquired", &holder::fields(&lock), if is_alone { &text } else { "" });
     let code = if is_alone {
         tokio::select! {
             biased;
@@ -169,70 +134,9 @@ async fn hold(lock: Lock, options: &Options, signals: &mut Signals, reporter: &R
             _ = signals.next() => Ok(Some(0)),
         }
     } else {
-        run_command(&lock, options, signals, reporter).await
+        holder::run_command(&lock, &options.command, options.ttl, options.grace, signals, reporter).await
     };
-    if matches!(code, Ok(None)) {
-        reporter.print("lost", &fields, "");
-        let why = if lock.expiry().borrow().is_some() {
-            "no node renewed its lease in time"
-        } else {
-            "its lease has ended or its key was deleted"
-        };
-        drop(tokio::time::timeout(LOST_RELEASE_TIMEOUT, lock.release()).await);
-        let ended = if is_alone { "" } else { ". The command was terminated" };
-        return Err(Failure::new(Kind::Deadline, format!("lost the lock {name}: {why}{ended}")).code(Code::LockLost));
-    }
-    match lock.release().await {
-        Ok(()) => reporter.print("released", &fields, ""),
-        Err(error) => tracing::warn!("cannot release the lock {name}, so it ends with its lease: {error}"),
-    }
-    code?.filter(|code| *code != 0).map_or(Ok(()), |code| Err(Failure::new(Kind::Command { code }, "")))
-}
-
-/// Returns the exit code as a shell reports it, or `None` if the lock was lost.
-async fn run_command(
-    lock: &Lock,
-    options: &Options,
-    signals: &mut Signals,
-    reporter: &Reporter<'_>,
-) -> Result<Option<u8>, Failure> {
-    let grace = options.grace.unwrap_or(options.ttl / 5);
-    let spec = CommandSpec {
-        tool: "raft-ctl",
-        command: options.command.clone(),
-        variables: vec![
-            ("RAFT_LOCK_TOKEN", lock.token().to_string()),
-            ("RAFT_LOCK_KEY", lock.key().to_owned()),
-            ("RAFT_LOCK_LEASE", lock.lease().to_string()),
-        ],
-        kill_after: grace,
-        ack_timeout: options.ttl,
-        prints_on_stderr: reporter.is_json,
-        reads_stdin: true,
-        shares_group: once::has_terminal(),
-        restarts: false,
-    };
-    let (mut expiry, lead) = (lock.expiry(), grace + options.ttl / MARGINS_PER_TTL);
-    let Some(first) = *expiry.borrow_and_update() else { return Ok(None) };
-    let renewal = async || {
-        expiry.changed().await.ok()?;
-        expiry.borrow_and_update().map(|at| at - lead)
-    };
-    let on_start = |pid: i32| reporter.print("command_started", &[("pid", pid.into())], "");
-    let outcome = once::run(spec, first - lead, renewal, signals, on_start).await.map_err(|error| match error {
-        Error::Exec(error) => Failure::of(Kind::Command { code: error.describe().0 }, error),
-        Error::Io(..) | Error::Reported | Error::Orphaned => Failure::of(Kind::Local, error),
-    })?;
-    let (code, signal) = match outcome {
-        Outcome::LeaseEnded(None) => return Ok(None),
-        Outcome::Exited(exit) | Outcome::LeaseEnded(Some(exit)) => match exit {
-            CommandExit::Code(code) => (Some(code), None),
-            CommandExit::Signal(signal) => (None, Some(signal)),
-        },
-    };
-    reporter.print("command_ended", &[("exit", code.into()), ("signal", signal.into())], "");
-    let code = code.or(signal.map(|signal| 128 + signal));
-    Ok(code.filter(|_| matches!(outcome, Outcome::Exited(_))).map(|code| code as u8))
+    holder::release(lock, code, if is_alone { "" } else { ". The command was terminated" }, reporter).await
 }
 
 async fn show(client: &Client, name: &str, output: &Output) -> Result<(), Failure> {

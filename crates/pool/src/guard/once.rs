@@ -22,6 +22,8 @@ use crate::runner::signals::listen_unless_ignored;
 pub struct Signals {
     listeners: Vec<(Signal, Listener)>,
     copies: SignalCopies,
+    /// True once a signal other than SIGUSR1 or SIGUSR2 has arrived.
+    pub has_stopped: bool,
 }
 
 impl Signals {
@@ -30,13 +32,14 @@ impl Signals {
         for signal in [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::USR1, Signal::USR2] {
             listeners.extend(listen_unless_ignored(signal)?.map(|listener| (signal, listener)));
         }
-        Ok(Self { listeners, copies: SignalCopies::default() })
+        Ok(Self { listeners, copies: SignalCopies::default(), has_stopped: false })
     }
 
     /// Drops the copies of a request to stop. Cancel safe.
     pub async fn next(&mut self) -> Signal {
         loop {
             let signal = self.receive().await;
+            self.has_stopped |= !matches!(signal, Signal::USR1 | Signal::USR2);
             if !matches!(signal, Signal::INT | Signal::TERM) || !self.copies.is_copy(signal.as_raw(), Instant::now()) {
                 return signal;
             }

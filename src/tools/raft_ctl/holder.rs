@@ -1,0 +1,130 @@
+//! What the holder of a lock does for `lock` and `once`: it runs a command, reports the steps, and releases the lock.
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::command::escape::escaped;
+use crate::command::events::Events;
+use crate::command::{Code, Failure, Kind, Output, args};
+use crate::pool::guard::command::CommandSpec;
+use crate::pool::guard::once::{self, Outcome, Signals};
+use crate::pool::guard::protocol::CommandExit;
+use crate::pool::guard::watchdog::Error;
+use netbelt_client::{Lock, LockOptions};
+
+/// SIGKILL comes this part of the time to live before the lease can end, because killing takes time and clocks drift.
+const MARGINS_PER_TTL: u32 = 10;
+/// How long the release of a lost lock may take. Its lease ends soon anyway.
+const LOST_RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
+
+pub(super) fn ttl(text: &str) -> Result<Duration, String> {
+    let (ttl, least) = (args::duration(text)?, LockOptions::MIN_TTL);
+    if ttl >= least { Ok(ttl) } else { Err(format!("at least {least:?}")) }
+}
+
+/// Prints without blocking, so that a stalled reader does not delay the keep-alives.
+pub(super) struct Reporter<'a> {
+    events: Events,
+    is_json: bool,
+    name: &'a str,
+}
+
+impl<'a> Reporter<'a> {
+    pub(super) fn start(name: &'a str, output: &Output) -> Result<Self, Failure> {
+        Ok(Self { events: Events::of_node(output)?, is_json: output.is_json(), name })
+    }
+
+    pub(super) async fn finish(&self) {
+        self.events.finish().await;
+    }
+
+    /// Prints `text` unless it is empty, or else the event with its `fields`.
+    pub(super) fn print(&self, event: &str, fields: &[(&str, Value)], text: &str) {
+        let mut json = json!({ "event": event, "lock": self.name });
+        fields.iter().for_each(|(name, value)| json[name] = value.clone());
+        if self.is_json {
+            self.events.put(json.to_string());
+        } else if !text.is_empty() {
+            self.events.put(text.to_owned());
+        }
+    }
+}
+
+pub(super) fn fields(lock: &Lock) -> [(&'static str, Value); 3] {
+    [("key", lock.key().into()), ("token", lock.token().into()), ("lease", json!(lock.lease()))]
+}
+
+/// Returns the exit code as a shell reports it, or `None` if the lock was lost.
+pub(super) async fn run_command(
+    lock: &Lock,
+    command: &[OsString],
+    ttl: Duration,
+    grace: Option<Duration>,
+    signals: &mut Signals,
+    reporter: &Reporter<'_>,
+) -> Result<Option<u8>, Failure> {
+    let grace = grace.unwrap_or(ttl / 5);
+    let spec = CommandSpec {
+        tool: "raft-ctl",
+        command: command.to_vec(),
+        variables: vec![
+            ("RAFT_LOCK_TOKEN", lock.token().to_string()),
+            ("RAFT_LOCK_KEY", lock.key().to_owned()),
+            ("RAFT_LOCK_LEASE", lock.lease().to_string()),
+        ],
+        kill_after: grace,
+        ack_timeout: ttl,
+        prints_on_stderr: reporter.is_json,
+        reads_stdin: true,
+        shares_group: once::has_terminal(),
+        restarts: false,
+    };
+    let (mut expiry, lead) = (lock.expiry(), grace + ttl / MARGINS_PER_TTL);
+    let Some(first) = *expiry.borrow_and_update() else { return Ok(None) };
+    let renewal = async || {
+        expiry.changed().await.ok()?;
+        expiry.borrow_and_update().map(|at| at - lead)
+    };
+    let on_start = |pid: i32| reporter.print("command_started", &[("pid", pid.into())], "");
+    let outcome = once::run(spec, first - lead, renewal, signals, on_start).await.map_err(|error| match error {
+        Error::Exec(error) => Failure::of(Kind::Command { code: error.describe().0 }, error),
+        Error::Io(..) | Error::Reported | Error::Orphaned => Failure::of(Kind::Local, error),
+    })?;
+    let (code, signal) = match outcome {
+        Outcome::LeaseEnded(None) => return Ok(None),
+        Outcome::Exited(exit) | Outcome::LeaseEnded(Some(exit)) => match exit {
+            CommandExit::Code(code) => (Some(code), None),
+            CommandExit::Signal(signal) => (None, Some(signal)),
+        },
+    };
+    reporter.print("command_ended", &[("exit", code.into()), ("signal", signal.into())], "");
+    let code = code.or(signal.map(|signal| 128 + signal));
+    Ok(code.filter(|_| matches!(outcome, Outcome::Exited(_))).map(|code| code as u8))
+}
+
+/// Releases the lock, and turns the `code` of [`run_command`] into the result. `effect` continues the message about a lost lock.
+pub(super) async fn release(
+    lock: Lock,
+    code: Result<Option<u8>, Failure>,
+    effect: &str,
+    reporter: &Reporter<'_>,
+) -> Result<(), Failure> {
+    let (name, fields) = (escaped(reporter.name), fields(&lock));
+    if matches!(code, Ok(None)) {
+        reporter.print("lost", &fields, "");
+        let why = if lock.expiry().borrow().is_some() {
+            "no node renewed its lease in time"
+        } else {
+            "its lease has ended or its key was deleted"
+        };
+        drop(tokio::time::timeout(LOST_RELEASE_TIMEOUT, lock.release()).await);
+        return Err(Failure::new(Kind::Deadline, format!("lost the lock {name}: {why}{effect}")).code(Code::LockLost));
+    }
+    match lock.release().await {
+        Ok(()) => reporter.print("released", &fields, ""),
+        Err(error) => tracing::warn!("cannot release the lock {name}, so it ends with its lease: {error}"),
+    }
+    code?.filter(|code| *code != 0).map_or(Ok(()), |code| Err(Failure::new(Kind::Command { code }, "")))
+}
