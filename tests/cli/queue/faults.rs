@@ -111,7 +111,7 @@ fn worker_leaves_its_job_in_a_full_server() {
     nats.submit(&numbers(6));
     let full =
         nats.run("work", &["-j", "1", "--shell", ": {}; yes | head -c 400000"]).expect(6).expect_stderr(&["is full"]);
-    let results = nats.run("results", &["--json"]).expect(0).stdout.lines().count() - 1;
+    let results = nats.run("results", &["--json"]).expect(1).stdout.lines().count() - 1;
     assert_eq!(nats.stored_jobs() + results, 6, "{}", full.stderr);
 }
 
