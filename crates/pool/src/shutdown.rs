@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use tokio::time::Instant;
 
 /// In a shutdown, a job can get its signal this much earlier than its pool.
-pub(crate) const SIGNAL_DELAY: Duration = Duration::from_secs(1);
+pub const SIGNAL_DELAY: Duration = Duration::from_secs(1);
 
 /// The signals with which a user or a scheduler ends a job. A job that crashes gets others.
 const SIGNALS: [Signal; 7] =

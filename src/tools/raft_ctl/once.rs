@@ -7,12 +7,13 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::holder::{self, Reporter};
 use crate::command::escape::escaped;
 use crate::command::{Code, Failure, Kind, OrFail, Output, args};
 use crate::pool::guard::once::Signals;
+use crate::pool::shutdown::SIGNAL_DELAY;
 use crate::tools::guard::check_program;
 use crate::tools::remedies::of_client;
 use netbelt_base::helpers::{timestamp, unix_time};
@@ -26,11 +27,13 @@ const RECORD_BYTES: usize = 512;
 const MAX_NAME_BYTES: usize = 200;
 /// Pause before a request is repeated, and between two looks at the lock's holder.
 const PAUSE: Duration = Duration::from_millis(500);
+/// Time in which a signal that has already arrived is received.
+const PENDING_SIGNAL: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
     0 3 * * * raft-ctl once backup -- ./backup.sh      # in each crontab\n  \
-    raft-ctl once report --window 1h -- ./report       # for inexact timers\n  \
+    raft-ctl once report --window 1h -- ./report       # an inexact daily timer\n  \
     raft-ctl get once/backup | jq .exit                # the last run\n\n\
     CMD gets the variables of raft-ctl lock, such as $RAFT_LOCK_TOKEN.\n\n\
     Exit codes: that of CMD, 0 another caller has run it, 1 the job of another\n\
@@ -39,7 +42,7 @@ pub(super) struct Options {
     /// Name of the job
     #[arg(value_parser = name)]
     name: String,
-    /// Callers that start less than this time after the runner do not run the job again
+    /// Length of a round, from the start of the runner's minute; it must be shorter than the time between two runs
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = window)]
     window: u64,
     /// Give up after this time in which no caller of this round has held the lock
@@ -127,22 +130,28 @@ const fn is_outage(error: &Error) -> bool {
     )
 }
 
+async fn unless_stopped<T>(signals: &mut Signals, work: impl Future<Output = T>) -> Result<T, Failure> {
+    tokio::select! {
+        result = work => Ok(result),
+        signal = signals.next() => Err(Failure::new(Kind::Interrupted { signal: signal.as_raw() as u8 }, "interrupted")),
+    }
+}
+
 impl Caller<'_> {
     /// Returns the lock, or `None` if the job of this round has run.
     async fn wait_for_turn(&self, signals: &mut Signals) -> Result<Option<Lock>, Failure> {
         let mut last_seen = Instant::now();
         loop {
-            let mut signal = None;
-            let stop = async {
-                tokio::select! {
-                    received = signals.next() => signal = Some(received),
-                    () = self.outlast_round(&mut last_seen) => {}
+            let attempt = match unless_stopped(signals, self.is_done()).await? {
+                Ok(true) => Ok(Turn::Done),
+                Ok(false) => {
+                    let mut stopped = Ok(());
+                    let stop = async { stopped = unless_stopped(signals, self.outlast_round(&mut last_seen)).await };
+                    let attempt = self.contend(stop).await;
+                    stopped.map(|()| attempt)?
                 }
+                Err(error) => Err(error),
             };
-            let attempt = self.contend(stop).await;
-            if let Some(signal) = signal {
-                return Err(Failure::new(Kind::Interrupted { signal: signal.as_raw() as u8 }, "interrupted"));
-            }
             match attempt {
                 Ok(Turn::Ours(lock)) => return Ok(Some(lock)),
                 Ok(Turn::Done) => return Ok(None),
@@ -155,7 +164,7 @@ impl Caller<'_> {
                 Err(error)
                     if is_outage(&error) && !error.is_key_mismatch() && last_seen.elapsed() < self.options.wait =>
                 {
-                    sleep(PAUSE).await;
+                    unless_stopped(signals, sleep(PAUSE)).await?;
                 }
                 Err(error) => return Err(of_client(error).context("the job did not run")),
             }
@@ -164,9 +173,6 @@ impl Caller<'_> {
 
     async fn contend(&self, stop: impl Future<Output = ()>) -> Result<Turn, Error> {
         let Self { client, options: Options { name, ttl, .. }, round } = self;
-        if self.is_done().await? {
-            return Ok(Turn::Done);
-        }
         let mut settings = LockOptions::default();
         (settings.ttl, settings.value) = (*ttl, round.to_string().into());
         let Some(lock) = client.lock_unless(name, &settings, stop, |_| ()).await? else {
@@ -223,6 +229,11 @@ impl Caller<'_> {
         let Some(code) = holder::run_command(lock, command, *ttl, None, signals, reporter).await? else {
             return Ok(None);
         };
+        // A shutdown signals the job and this process in any order.
+        let delay = if matches!(code, 129..=131 | 143) { SIGNAL_DELAY } else { PENDING_SIGNAL };
+        if !signals.has_stopped {
+            let _ = timeout(delay, signals.next()).await; // it sets `has_stopped`
+        }
         if signals.has_stopped {
             let why = "the job was interrupted, so another caller of this round runs it again";
             return Err(Failure::new(Kind::Command { code: if code == 0 { 143 } else { code } }, why));

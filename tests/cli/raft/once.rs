@@ -74,3 +74,14 @@ fn caller_gives_up_behind_another_round_and_without_a_store() {
     node.stop();
     assert_eq!(run(once(&node, dir.path(), "--wait 1ms --timeout 100ms", "echo ran")).expect(3).stdout, "");
 }
+
+#[test]
+fn job_that_gets_a_stop_signal_before_its_runner_is_not_recorded() {
+    let dir = data_dir();
+    let node = TestNode::alone(dir.path());
+    let job = "until [ -s runner ]; do sleep 0.05; done; kill $(cat runner); exit 143";
+    let mut runner = Process::start(once(&node, dir.path(), "--window 1h", job));
+    fs::write(dir.path().join("runner"), runner.pid().to_string()).unwrap();
+    assert_eq!(runner.wait_for_exit().code(), Some(143));
+    assert_eq!(run(once(&node, dir.path(), "--window 1h", "echo again")).expect(0).stdout, "again\n");
+}
