@@ -153,7 +153,7 @@ impl Caller<'_> {
                 Err(error) => Err(error),
             };
             match attempt {
-                Ok(Turn::Ours(lock)) => return Ok(Some(lock)),
+                Ok(Turn::Ours(lock)) => return Ok(Some(*lock)),
                 Ok(Turn::Done) => return Ok(None),
                 Ok(Turn::Late) => {
                     let (name, wait) = (escaped(&self.options.name), humantime::format_duration(self.options.wait));
@@ -188,7 +188,7 @@ impl Caller<'_> {
             client.txn(&create).await.map(|_| true)
         };
         match prepared.await {
-            Ok(true) => Ok(Turn::Ours(lock)),
+            Ok(true) => Ok(Turn::Ours(Box::new(lock))),
             other => {
                 drop(lock.release().await); // after an error, it ends with its lease
                 other.map(|_| Turn::Done)
@@ -268,7 +268,7 @@ impl Caller<'_> {
 }
 
 enum Turn {
-    Ours(Lock),
+    Ours(Box<Lock>),
     /// The job of this round has run.
     Done,
     /// The wait has ended without the lock.

@@ -266,7 +266,6 @@ fn copy_of_a_signal_is_dropped() {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "the wait is what the test is about")]
 fn second_signal_stops_server_at_once() {
     for (name, code) in [("TERM", 143), ("INT", 130)] {
         let (mut server, _non_reader) = server_with_stalled_client();
