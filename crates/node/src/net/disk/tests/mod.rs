@@ -272,11 +272,22 @@ fn log_reopens_with_different_salt_and_segment_size() {
 }
 
 #[test]
+fn copy_without_the_last_segment_is_refused_until_its_marker_is_deleted() {
+    let small = SmallLog::new();
+    restore(&small.dir, &without(&small.files, &small.file(3)));
+    let Err(Error::MissingEnd { file, marker }) = open(&small.dir, small.options) else { panic!("the log opens") };
+    assert_eq!(file, small.file(3));
+    fs::remove_file(marker).unwrap();
+    assert_eq!(reopened(&small.dir, small.options), (small.batches[..6].concat(), None));
+}
+
+#[test]
 fn log_survives_crash_during_segment_rotation() {
     let small = SmallLog::new();
     let header = small.files[&small.file(3)][..HEADER].to_vec();
     let blank = [header.clone(), vec![0; 384 - HEADER]].concat();
-    let six = without(&small.files, &small.file(3));
+    let mut six = without(&without(&small.files, &small.file(3)), &small.dir.join("0-3.last"));
+    six.insert(small.dir.join("0-2.last"), Vec::new());
     let next = small.dir.join("next.tmp");
     for unfinished in [vec![], vec![0; 100], vec![0; 384], header[..30].to_vec(), vec![0xff; 384], blank.clone()] {
         let mut files = six.clone();
@@ -299,7 +310,7 @@ fn log_is_empty_after_crash_during_its_creation() {
         let root = tempfile::tempdir().unwrap();
         fs::write(root.path().join("next.tmp"), unfinished).unwrap();
         assert_eq!(reopened(root.path(), options(1024)), (vec![], None));
-        assert_eq!(snapshot(root.path()).len(), 1);
+        assert_eq!(snapshot(root.path()).len(), 2, "a segment and its marker");
     }
 }
 
