@@ -1,10 +1,12 @@
 //! Tests that a planned handover lets the command finish, and that a lost lease does not.
 
 use std::fs;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
 use std::time::Duration;
 
 use crate::common::electors::{Electors, TIMES};
-use crate::common::{eventually, throughout};
+use crate::common::{eventually, signal, throughout};
 
 /// After SIGTERM, the command's own process exits at once. Its child saves once the file `finish` exists.
 const SERVICE: &str = r#"
@@ -97,4 +99,15 @@ fn handover_ends_after_stop_timeout_of_leader() {
     electors.start(3);
     wait_for_log(&electors, "stopping 2\nstarted 3\n");
     electors.node(2).process.err.line_with("raise --stop-timeout");
+}
+
+#[test]
+fn stop_ends_command_that_is_just_starting() {
+    let electors = Electors::of(1, &TIMES).with_command(&["sh", "-c", "sleep 20; echo survived >log"]);
+    let mut node = electors.invocation(1).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut events = BufReader::new(node.stdout.take().unwrap()).lines().map(Result::unwrap);
+    assert!(events.any(|line| line.contains(r#""event":"leader""#)));
+    signal(node.id(), "TERM");
+    let output = node.wait_with_output().unwrap(); // also waits for the command, which has the same stderr
+    assert_eq!((output.status.code(), log(&electors).as_str()), (Some(0), ""));
 }

@@ -232,15 +232,18 @@ impl GuardedCommand {
         };
     }
 
-    /// Records what the guard's next message reports on the end of the command. Returns false if none arrives by `deadline`.
-    async fn read_report(&mut self, deadline: Instant) -> bool {
+    /// Records what the guard's next message reports on the command. Returns the message, if one arrives by `deadline`.
+    async fn read_report(&mut self, deadline: Instant) -> Option<GuardMessage> {
         let message = timeout_at(deadline, receive(&mut self.lines, GuardMessage::parse)).await.ok().flatten();
-        if let Some(GuardMessage::Exited(exit)) = message {
-            self.exit = Some(exit);
-        } else if message == Some(GuardMessage::Reaped) {
-            self.family.group = None;
+        match message {
+            Some(GuardMessage::Started(pid)) => {
+                Pid::from_raw(pid).into_iter().for_each(|pid| self.family.set_command(pid))
+            }
+            Some(GuardMessage::Exited(exit)) => self.exit = Some(exit),
+            Some(GuardMessage::Reaped) => self.family.group = None,
+            _ => {}
         }
-        message.is_some()
+        message
     }
 
     /// Terminates the command, its descendants and then the guard. Returns the command's exit status, if the guard reported it.
@@ -248,11 +251,19 @@ impl GuardedCommand {
         let kill_at = Moment::min(self.lease_end, Moment::now()) + self.spec.kill_after;
         let kill_at = kill_at.instant().unwrap_or_else(Instant::now);
         // If this process was paused, the guard may have reaped the command long ago.
-        while !os::has_list() && self.read_report(Instant::now() + GROUP_PAUSE).await {}
+        while !os::has_list() && self.read_report(Instant::now() + GROUP_PAUSE).await.is_some() {}
         self.family.terminate(kill_at).await;
-        let deadline = Instant::now() + GUARD_TIMEOUT;
+        let mut deadline = Instant::now() + GUARD_TIMEOUT;
         // Wait for the guard to report the command's exit status. Then close the socket, which makes the guard exit.
-        while self.exit.is_none() && self.read_report(deadline).await {}
+        while self.exit.is_none()
+            && let Some(report) = self.read_report(deadline).await
+        {
+            if matches!(report, GuardMessage::Started(_)) {
+                self.family.is_killed = false; // the signals came before the command
+                self.family.terminate(kill_at).await;
+                deadline = Instant::now() + GUARD_TIMEOUT;
+            }
+        }
         drop((self.write, self.lines));
         if timeout_at(deadline, self.guard_exit.exited()).await.is_err() {
             let _ = self.guard.kill(); // fails if the guard has just exited
