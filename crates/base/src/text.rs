@@ -17,9 +17,9 @@ const BUFFER_BYTES: usize = 64 << 10;
 pub enum Error {
     #[error("it is larger than {0} bytes")]
     TooLarge(usize),
-    #[error("it has a NUL byte, so it is no text, or UTF-16 without a byte-order mark")]
+    #[error("it has a NUL byte, so it is not text, or is UTF-16 without a byte-order mark")]
     Nul,
-    #[error("it has the byte-order mark of UTF-16, but a part has another encoding")]
+    #[error("it has the byte-order mark of UTF-16, but a part is not text in that encoding")]
     Mixed,
     #[error(r"line {0} ends with a carriage return alone (convert the line ends with tr '\r' '\n')")]
     CarriageReturn(usize),

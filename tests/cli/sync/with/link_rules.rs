@@ -222,7 +222,9 @@ fn one_file_system_names_each_mount_point_and_keeps_it_empty() {
     let Some(_bound) = Mount::bind(&site.path("other"), &site.path("docs/bound")) else { return };
     // On other systems, each mount has its own device number.
     let _portable = netbelt_os::is_portable().then(|| Mount::tmpfs(&site.path("docs/bound"), "1m"));
-    assert!(site.back_up("-x").contains("bound (--one-file-system)"));
+    site.shell("echo 1 >docs/bound/a");
+    let warnings = site.back_up("-x");
+    assert!(warnings.contains("bound (--one-file-system)"), "{warnings}");
     let _later = Mount::tmpfs(&site.path("docs/later"), "1m");
     site.shell("echo 2 >docs/later/b");
     assert!(site.back_up("-x").contains("later (--one-file-system)"));

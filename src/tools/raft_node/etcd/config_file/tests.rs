@@ -126,7 +126,7 @@ fn key_that_would_lose_a_protection_is_refused() {
         ("peer-transport-security: {allowed-cn: ['']}", "empty"),
         ("peer-transport-security:\n  allowed-hostname:\n  -", "empty"),
         ("name: a\n---\ntls-min-version: TLS1.3", "line 3: etcd would skip"),
-        ("name: a\n\0tls-min-version: TLS1.3", "line 2: it has a control character"),
+        ("name: a\n\x01tls-min-version: TLS1.3", "line 2: it has a control character"),
     ] {
         assert_refused(text, why);
     }
@@ -142,7 +142,7 @@ fn malformed_file_is_refused_with_its_line() {
         (b"data-dir: [a, b]", "not a list"),
         (b"data-dir:\n  name: a", "not a section"),
         (b"data-dir: caf\xe9", "not UTF-8"),
-        (b"\xff\xfea\0:", "control character"),
+        (b"\xff\xfea\0:", "not text in that encoding"),
         (b"name: !vault hunter2", "tag"),
         (b"name: *a", "bad YAML"),
         (b"name: &a [*a]", "contains itself"),
