@@ -237,7 +237,7 @@ impl GuardedCommand {
         let message = timeout_at(deadline, receive(&mut self.lines, GuardMessage::parse)).await.ok().flatten();
         match message {
             Some(GuardMessage::Started(pid)) => {
-                Pid::from_raw(pid).into_iter().for_each(|pid| self.family.set_command(pid))
+                Pid::from_raw(pid).into_iter().for_each(|pid| self.family.set_command(pid));
             }
             Some(GuardMessage::Exited(exit)) => self.exit = Some(exit),
             Some(GuardMessage::Reaped) => self.family.group = None,
