@@ -78,7 +78,12 @@ fn all_nodes_report_same_leader_and_members() {
     });
     let members: Vec<_> = (0..3).map(|number| (Cluster::id(number), cluster.addr(number).to_string())).collect();
     for number in 0..3 {
-        let status = status(cluster.addr(number)).unwrap();
+        // A write does not need the link between the followers, so that link can come later.
+        let status = eventually("the links to both peers", || {
+            let status = status(cluster.addr(number)).unwrap();
+            let is_linked = |step: usize| status["members"][(number + step) % 3]["connected"] == true;
+            if is_linked(1) && is_linked(2) { Ok(status) } else { Err(status) }
+        });
         assert_eq!(status["nodeId"], Cluster::id(number).as_str());
         assert_eq!(status["leaderId"], Cluster::id(leader).as_str());
         assert_eq!(status["state"], if number == leader { "leader" } else { "follower" });
