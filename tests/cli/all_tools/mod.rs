@@ -24,3 +24,4 @@ mod systemd_units;
 pub(crate) mod tutorials;
 mod unread_output;
 mod usage;
+mod volumes;

@@ -38,6 +38,11 @@ impl Budget {
         Self(data.saturating_mul(4))
     }
 
+    /// Returns the budget of the log and the history on a volume of this size. They keep their ratios to the data that it allows.
+    pub(crate) fn on_volume(self, volume: u64) -> Self {
+        Self(self.0.min(Self::for_data(data_on_volume(volume).max(MIN_RECENT)).0))
+    }
+
     /// Returns true if large values can fill a good part of the memory on their way, so that saving memory matters more than speed.
     pub(crate) const fn is_small(self) -> bool {
         self.0 < 4 << 30
@@ -62,6 +67,7 @@ impl Budget {
     pub(crate) fn limits(self, data: u64) -> Limits {
         Limits {
             data,
+            data_on_disk: u64::MAX,
             uncommitted: MAX_UNCOMMITTED_BYTES.min(MIN_RECENT.max(self.0 / 16)),
             log: self.0 / 4,
             history: MAX_HISTORY.min(self.0 / 16).min(MIN_RECENT.max(data / 4)),
@@ -118,6 +124,11 @@ impl Budget {
     }
 }
 
+/// Returns the default limit of the data on disk. A volume also holds the history and the log, a second snapshot, and the reserve for a third.
+pub(crate) const fn data_on_volume(volume: u64) -> u64 {
+    volume / 10
+}
+
 fn waiters_beside(connections: usize) -> usize {
     (connections / 6 * 5).clamp(1000, 10_000)
 }
@@ -133,6 +144,15 @@ mod tests {
     #[test]
     fn default_limit_is_a_quarter_of_what_remains_after_the_base() {
         assert_eq!([48, 256, 4096].map(|mib| Budget::of(mib << 20).data() >> 20), [3, 48, 1008]);
+    }
+
+    #[test]
+    fn log_and_history_follow_the_volume_under_any_data_limit() {
+        let limits = |mib: u64| {
+            let limits = Budget::of(8 << 30).on_volume(mib << 20).limits(2 << 30);
+            [limits.log, limits.history, limits.uncommitted].map(|bytes| bytes >> 20)
+        };
+        assert_eq!([20, 1000, 1 << 20].map(limits), [[8, 2, 8], [100, 25, 25], [2032, 508, 256]]);
     }
 
     #[test]

@@ -61,6 +61,14 @@ pub(super) fn start_writer<R: Wire + Send + 'static>(
     Ok((writer, metrics))
 }
 
+/// Returns the message of a node that halts after `error`. `dump` is the command that reads its directory without writing to it.
+pub(super) fn halt_reason(error: &disk::Error, dump: Option<&str>) -> String {
+    match dump.filter(|_| matches!(error, disk::Error::NoSpace { .. })) {
+        Some(dump) => format!("{error}, or save its data with {dump}"),
+        None => error.to_string(),
+    }
+}
+
 /// Stores a changed list of members. Fails if the node may have voted (`is_fixed`), because an old and a new majority might not overlap.
 pub(super) fn set_members(
     dir: &mut DataDir,

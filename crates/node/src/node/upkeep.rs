@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use netbelt_protocols::memory::Limits;
 use netbelt_protocols::protocol::Protocol;
 
-use crate::http::limits::quota::{Quota, Usage};
+use crate::http::limits::quota::Quota;
+use crate::http::limits::usage::Usage;
 use crate::net::budget::Budget;
 use crate::net::driver::{Handle, Stopped};
 use crate::net::system_memory;
@@ -21,7 +21,7 @@ pub(super) async fn run<P: Protocol + 'static>(
     quota: Arc<Quota>,
     usage: fn(&P, &Quota) -> Usage,
     backlog: fn(&P) -> u64,
-    set_limits: impl Fn(&mut P, Limits) + Clone + Send + 'static,
+    set_limits: impl Fn(&mut P, &Usage) + Clone + Send + 'static,
     compact: impl AsyncFn() -> Result<bool, Stopped>,
 ) -> Result<(), Stopped> {
     if Budget::of_process().is_small() {
@@ -32,7 +32,7 @@ pub(super) async fn run<P: Protocol + 'static>(
         let (changed, quota, set_limits) = (quota.changed(), Arc::clone(&quota), set_limits.clone());
         let update = handle.configure(move |machine| {
             let usage = usage(machine, &quota);
-            set_limits(machine, quota.limits(usage.max_data_bytes));
+            set_limits(machine, &usage);
             quota.log_fullness(&usage, false);
             (usage.data_bytes, backlog(machine))
         });

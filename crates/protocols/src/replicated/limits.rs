@@ -22,7 +22,7 @@ impl<A: Application> Replicated<A> {
         let is_new = self.duties.leads_in != Some(self.raft.hard_state().current_term);
         let inherited = if is_new { self.raft.uncommitted_bytes() } else { 0 };
         let in_flight = self.in_flight.total(self.state.is_busy()) + inherited;
-        let Some(room) = self.state.admit(write, self.limits.data, in_flight) else {
+        let Some(room) = self.state.admit(write, &self.limits, in_flight) else {
             return false;
         };
         self.in_flight.on_admitted(Ticket(self.next_ticket), room);

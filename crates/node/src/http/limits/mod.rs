@@ -1,4 +1,4 @@
-//! Limits memory: that of bodies (`memory`), of HTTP/2 streams (`share`), of the cluster's data (`quota`, `fullness`), and of a growing
+//! Limits memory: that of bodies (`memory`), of HTTP/2 streams (`share`), of the cluster's data (`quota`, `usage`, `fullness`), and of a growing
 //! history (`offers`).
 
 mod fullness;
@@ -6,3 +6,4 @@ pub(super) mod memory;
 pub(crate) mod offers;
 pub(crate) mod quota;
 pub(super) mod share;
+pub(crate) mod usage;

@@ -72,8 +72,13 @@ impl Offers {
         headers.insert(HEADER, HeaderValue::try_from(format!("{data} {disk}")).expect("the text is ASCII"));
     }
 
-    /// Returns the room that all `members` have, if the store may take `max_data`.
-    pub(crate) fn room(&self, max_data: u64, members: impl Iterator<Item = NodeId>) -> HistoryRoom {
+    /// Returns the room that all `members` have, if the store may take `max_data`, and the smallest volume has this size.
+    pub(crate) fn room(
+        &self,
+        max_data: u64,
+        volume: Option<u64>,
+        members: impl Iterator<Item = NodeId>,
+    ) -> HistoryRoom {
         let mut room =
             HistoryRoom { window: WINDOW, most: u64::MAX, total: u64::MAX, disk: u64::MAX, knows_all_members: true };
         let offers = self.lock();
@@ -82,10 +87,11 @@ impl Offers {
                 room.knows_all_members = false;
                 continue;
             };
-            let base = Budget::for_data(data).limits(max_data).history;
+            let budget = Budget::for_data(data).on_volume(volume.unwrap_or(u64::MAX));
+            let base = budget.limits(max_data).history;
             room.most = room.most.min(MOST_GROWTH * base);
-            // A given limit of the data can exceed the memory of a member.
-            room.total = room.total.min(max_data.min(data).saturating_add(base));
+            // A given limit of the data can exceed the memory or the volume of a member.
+            room.total = room.total.min(max_data.min(budget.data()).saturating_add(base));
             room.disk = room.disk.min(disk);
         }
         room
@@ -105,7 +111,7 @@ mod tests {
         offers.record(n3, Offer { data: 4096 << 20, disk: 50 });
         offers.record(n4, Offer::in_headers(&HeaderMap::new()));
         let room = |peer| {
-            let room = offers.room(512 << 20, [peer].into_iter());
+            let room = offers.room(512 << 20, None, [peer].into_iter());
             (room.most >> 20, room.total >> 20, room.disk, room.knows_all_members)
         };
         let expected = [(48, 60, 70, true), (512, 640, 50, true), (0, 0, 0, true), (512, 640, 70, false)];

@@ -2,10 +2,11 @@
 //!
 //! ```text
 //! netbelt-max-data: 58720256 memory     or `given`, if the operator has set it
+//! netbelt-volume: 1073741824            the size of the file system that has its log
 //! ```
 //!
-//! The smallest given limit applies, or else the smallest one. A node stores the limits of its peers, so that a small member is protected
-//! while it is down. Older versions state no limit.
+//! The smallest given limit applies. Without one, the data must fit the smallest memory and the smallest volume. A node stores what its
+//! peers have stated, so that a small member is protected while it is down.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -13,35 +14,57 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::{fmt, fs};
 
-use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
-use netbelt_protocols::memory::Limits;
+use netbelt_protocols::memory::DataSize;
 use netbelt_protocols::node_id::NodeId;
 use tokio::sync::watch;
 
 use super::fullness::Fullness;
 use super::offers::{Offer, Offers};
-use crate::http::monitoring::metrics::{Metric, gauge};
+use super::usage::{Bound, Usage, size};
 use crate::http::reply::Refusal;
-use crate::net::budget::Budget;
+use crate::http::upgrade::parse_header;
+use crate::net::budget::{Budget, data_on_volume};
 use crate::net::identity::files::LIMITS;
 use crate::net::setting_names::SettingNames;
-use crate::net::system_memory;
 use netbelt_base::atomic_file::AtomicFile;
 
 const HEADER: HeaderName = HeaderName::from_static("netbelt-max-data");
+const VOLUME: HeaderName = HeaderName::from_static("netbelt-volume");
 
-/// The limit of one node. The one that takes precedence compares less.
+/// The limit of one node's memory. The one that takes precedence compares less.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Stated {
+enum Stated {
     Given(u64),
     FromMemory(u64),
 }
 
-impl Stated {
+/// What one node can hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Capacity {
+    stated: Stated,
+    /// `None` if the file system reports no size.
+    volume: Option<u64>,
+}
+
+impl Capacity {
     pub(crate) fn in_headers(headers: &HeaderMap) -> Option<Self> {
-        headers.get(HEADER)?.to_str().ok()?.parse().ok()
+        Some(Self { stated: parse_header(headers, &HEADER)?, volume: parse_header(headers, &VOLUME) })
     }
+}
+
+/// Parses the file [`LIMITS`], in which a peer's line `n2 58720256 memory` can be followed by `n2 1073741824 volume`.
+fn parse_peers(text: &str) -> BTreeMap<NodeId, Capacity> {
+    let mut peers = BTreeMap::new();
+    for (id, rest) in text.lines().filter_map(|line| line.split_once(' ')) {
+        let Ok(id) = id.parse() else { continue };
+        if let Ok(stated) = rest.parse() {
+            peers.insert(id, Capacity { stated, volume: None });
+        } else if let Some((peer, bytes)) = peers.get_mut(&id).zip(rest.strip_suffix(" volume")) {
+            peer.volume = bytes.parse().ok();
+        }
+    }
+    peers
 }
 
 impl fmt::Display for Stated {
@@ -69,8 +92,8 @@ impl FromStr for Stated {
 #[derive(Debug)]
 pub(crate) struct Quota {
     id: NodeId,
-    own: Stated,
-    peers: watch::Sender<BTreeMap<NodeId, Stated>>,
+    own: Capacity,
+    peers: watch::Sender<BTreeMap<NodeId, Capacity>>,
     file: PathBuf,
     max_history: Option<u64>,
     /// `None` if the limit of the history is fixed.
@@ -82,7 +105,9 @@ pub(crate) struct Quota {
 
 impl Quota {
     /// Loads the limits of the peers from the data directory `dir`. A peer whose line is damaged states its limit again when it connects.
-    pub(crate) fn open(id: NodeId, given: Option<u64>, dir: &Path) -> Self {
+    ///
+    /// `volume` is measured once, at the start. On ZFS, it would otherwise shrink while other datasets grow.
+    pub(crate) fn open(id: NodeId, given: Option<u64>, dir: &Path, volume: Option<u64>) -> Self {
         let default = Budget::of_process().data();
         if let Some(given) = given.filter(|given| given / 2 > default) {
             tracing::warn!(
@@ -92,11 +117,10 @@ impl Quota {
             );
         }
         let file = dir.join(LIMITS);
-        let parse = |line: &str| line.split_once(' ').and_then(|(id, limit)| id.parse().ok().zip(limit.parse().ok()));
-        let peers = fs::read_to_string(&file).unwrap_or_default().lines().filter_map(parse).collect();
+        let peers = parse_peers(&fs::read_to_string(&file).unwrap_or_default());
         Self {
             id,
-            own: given.map_or(Stated::FromMemory(default), Stated::Given),
+            own: Capacity { stated: given.map_or(Stated::FromMemory(default), Stated::Given), volume },
             peers: watch::Sender::new(peers),
             file,
             max_history: None,
@@ -136,14 +160,11 @@ impl Quota {
         self.fullness.log(percent, usage, has_rejected);
     }
 
-    /// Returns the limits of this node's machine, if its store may take `data`.
-    pub(crate) fn limits(&self, data: u64) -> Limits {
-        let limits = Budget::of_process().limits(data);
-        Limits { history: self.max_history.unwrap_or(limits.history), ..limits }
-    }
-
     pub(crate) fn introduce(&self, headers: &mut HeaderMap) {
-        headers.insert(HEADER, HeaderValue::try_from(self.own.to_string()).expect("the text is ASCII"));
+        headers.insert(HEADER, HeaderValue::try_from(self.own.stated.to_string()).expect("the text is ASCII"));
+        if let Some(volume) = self.own.volume {
+            headers.insert(VOLUME, volume.into());
+        }
         if let Some(offers) = &self.offers {
             offers.introduce(headers);
         }
@@ -155,9 +176,9 @@ impl Quota {
     }
 
     /// Records what an admitted peer has stated.
-    pub(crate) fn record(&self, peer: NodeId, stated: Option<Stated>) {
-        let has_changed = self.peers.send_if_modified(|peers| match stated {
-            Some(stated) => peers.insert(peer, stated) != Some(stated),
+    pub(crate) fn record(&self, peer: NodeId, capacity: Option<Capacity>) {
+        let has_changed = self.peers.send_if_modified(|peers| match capacity {
+            Some(capacity) => peers.insert(peer, capacity) != Some(capacity),
             None => peers.remove(&peer).is_some(),
         });
         if has_changed && let Err(error) = self.save() {
@@ -166,7 +187,11 @@ impl Quota {
     }
 
     fn save(&self) -> io::Result<()> {
-        let lines: String = self.peers.borrow().iter().map(|(id, limit)| format!("{id} {limit}\n")).collect();
+        let mut lines = String::new();
+        for (id, Capacity { stated, volume }) in self.peers.borrow().iter() {
+            lines += &format!("{id} {stated}\n");
+            lines.extend(volume.map(|bytes| format!("{id} {bytes} volume\n")));
+        }
         let mut file = AtomicFile::in_own_directory(&self.file, 0o600)?;
         file.write_all(lines.as_bytes())?;
         file.commit_unsynced()
@@ -180,88 +205,34 @@ impl Quota {
 
     /// Returns the response to a write that does not fit.
     pub(crate) fn reject(&self, usage: &Usage) -> Refusal {
-        if !usage.has_alarm {
+        if usage.bound != Bound::Alarm {
             self.log_fullness(usage, true);
         }
         usage.refusal()
     }
 
-    /// Returns the cluster's limit for a store of `data_bytes`. Only the limits of members count.
-    pub(crate) fn usage(&self, data_bytes: u64, is_member: impl Fn(NodeId) -> bool) -> Usage {
+    /// Returns the cluster's limits for a store of `size`. Only those of members count.
+    pub(crate) fn usage(&self, size: DataSize, is_member: impl Fn(NodeId) -> bool) -> Usage {
         let peers = self.peers.borrow();
-        let members = peers.iter().filter(|(id, _)| is_member(**id)).map(|(id, limit)| (*limit, *id));
-        let (stated, of) = members.fold((self.own, self.id), Ord::min);
-        let (Stated::Given(max_data_bytes) | Stated::FromMemory(max_data_bytes)) = stated;
-        Usage { data_bytes, max_data_bytes, stated, of, option: self.option, has_alarm: false }
-    }
-}
-
-/// The memory of a store and its limit.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Usage {
-    pub(crate) data_bytes: u64,
-    pub(crate) max_data_bytes: u64,
-    stated: Stated,
-    of: NodeId,
-    option: &'static str,
-    has_alarm: bool,
-}
-
-impl Usage {
-    /// etcd's alarm NOSPACE lowers the limit to 0.
-    pub(crate) const fn with_alarm(self, has_alarm: bool) -> Self {
-        if has_alarm { Self { max_data_bytes: 0, has_alarm, ..self } } else { self }
-    }
-
-    /// Returns a warning from 80 % of the limit on.
-    pub(crate) fn warning(&self) -> Option<String> {
-        (self.data_bytes >= self.max_data_bytes - self.max_data_bytes / 5).then(|| self.to_string())
-    }
-
-    pub(crate) fn refusal(&self) -> Refusal {
-        let body = serde_json::json!({
-            "error": format!("the store has no room for this write: {self}"),
-            "code": "full",
-            "dataBytes": self.data_bytes,
-            "maxDataBytes": self.max_data_bytes,
-        });
-        Refusal::with_body(StatusCode::INSUFFICIENT_STORAGE, &body)
-    }
-
-    pub(crate) fn gauges(self) -> [Metric<i64>; 3] {
-        [
-            ("data_bytes", "Memory of the keys and values, with their overhead", gauge(self.data_bytes)),
-            (
-                "max_data_bytes",
-                "Limit of data_bytes, above which growing writes are rejected",
-                gauge(self.max_data_bytes),
-            ),
-            ("resident_memory_bytes", "Resident memory of the process", system_memory::resident().map_or(-1, gauge)),
-        ]
-    }
-}
-
-impl fmt::Display for Usage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.has_alarm {
-            return f.write_str("a client has raised the alarm NOSPACE. Run etcdctl alarm disarm");
+        let members = peers.iter().filter(|(id, _)| is_member(**id)).chain([(&self.id, &self.own)]);
+        let (stated, of) = members.clone().map(|(id, its)| (its.stated, *id)).min().expect("this node is among them");
+        let volume = members.filter_map(|(id, its)| Some((its.volume?, *id))).min();
+        let (Stated::Given(data) | Stated::FromMemory(data)) = stated;
+        let budget = Budget::of_process().on_volume(volume.map_or(u64::MAX, |(bytes, _)| bytes));
+        let mut limits = budget.limits(data);
+        limits.history = self.max_history.unwrap_or(limits.history);
+        let mut usage = Usage {
+            data_bytes: size.memory,
+            max_data_bytes: data,
+            limits,
+            volume: volume.map(|(bytes, _)| bytes),
+            size,
+            bound: if stated == Stated::Given(data) { Bound::Given(self.option, of) } else { Bound::Memory(of) },
+        };
+        if let Some((volume, of)) = volume.filter(|_| stated == Stated::FromMemory(data)) {
+            usage.limit_on_disk(data_on_volume(volume), of);
         }
-        let (data, limit, node) = (size(self.data_bytes), size(self.max_data_bytes), self.of);
-        write!(f, "the data takes {data} of the {limit} that ")?;
-        match self.stated {
-            Stated::Given(_) => write!(f, "{} of {node} allows. Delete keys, or raise it on every node", self.option),
-            Stated::FromMemory(_) => {
-                write!(f, "the memory of {node} allows. Delete keys, or restart {node} with more memory")
-            }
-        }
-    }
-}
-
-fn size(bytes: u64) -> String {
-    match bytes {
-        ..1024 => format!("{bytes} bytes"),
-        1024..1_048_576 => format!("{:.1} KiB", bytes as f64 / 1024.0),
-        _ => format!("{:.1} MiB", bytes as f64 / 1_048_576.0),
+        usage
     }
 }
 
@@ -269,30 +240,48 @@ fn size(bytes: u64) -> String {
 mod tests {
     use super::*;
 
-    fn limit(quota: &Quota, members: usize) -> (u64, NodeId) {
-        let usage = quota.usage(0, |id| id <= NodeId::numbered(members));
-        (usage.max_data_bytes, usage.of)
+    const MIB: u64 = 1 << 20;
+
+    fn capacity(stated: Stated, volume: Option<u64>) -> Option<Capacity> {
+        Some(Capacity { stated, volume })
+    }
+
+    fn limit(quota: &Quota, members: usize) -> (u64, Bound) {
+        let usage = quota.usage(DataSize::default(), |id| id <= NodeId::numbered(members));
+        (usage.max_data_bytes, usage.bound)
     }
 
     #[test]
     fn smallest_limit_of_a_member_applies_and_survives_a_restart() {
-        let (dir, [n1, n2, n3]) = (tempfile::tempdir().unwrap(), [1, 2, 3].map(NodeId::numbered));
-        let quota = Quota::open(n1, None, dir.path());
-        quota.record(n2, Some(Stated::FromMemory(20)));
-        quota.record(n3, Some(Stated::FromMemory(10)));
-        let quota = Quota::open(n1, None, dir.path());
-        assert_eq!([limit(&quota, 3), limit(&quota, 2)], [(10, n3), (20, n2)]);
+        let (dir, [n1, n2, n3, n4]) = (tempfile::tempdir().unwrap(), [1, 2, 3, 4].map(NodeId::numbered));
+        let quota = Quota::open(n1, None, dir.path(), Some(300));
+        quota.record(n2, capacity(Stated::FromMemory(20), None));
+        quota.record(n3, capacity(Stated::FromMemory(10), Some(200)));
+        quota.record(n4, capacity(Stated::FromMemory(10), Some(50)));
+        let quota = Quota::open(n1, None, dir.path(), Some(300));
+        assert_eq!(
+            [1, 2, 3, 4].map(|members| limit(&quota, members)),
+            [(30, Bound::Volume(n1)), (20, Bound::Memory(n2)), (10, Bound::Memory(n3)), (5, Bound::Volume(n4))]
+        );
         quota.record(n3, None);
-        assert_eq!(limit(&quota, 3), (20, n2));
+        assert_eq!(limit(&quota, 3), (20, Bound::Memory(n2)));
     }
 
     #[test]
-    fn given_limit_overrides_those_from_memory() {
+    fn given_limit_overrides_those_from_memory_and_volumes() {
         let (dir, [n1, n2, n3]) = (tempfile::tempdir().unwrap(), [1, 2, 3].map(NodeId::numbered));
-        let quota = Quota::open(n1, Some(500), dir.path());
-        quota.record(n2, Some(Stated::FromMemory(20)));
-        assert_eq!(limit(&quota, 3), (500, n1));
-        quota.record(n3, Some(Stated::Given(400)));
-        assert_eq!(limit(&quota, 3), (400, n3));
+        let quota = Quota::open(n1, Some(500), dir.path(), None);
+        quota.record(n2, capacity(Stated::FromMemory(20), Some(30)));
+        assert_eq!(limit(&quota, 3), (500, Bound::Given("--max-data", n1)));
+        quota.record(n3, capacity(Stated::Given(400), None));
+        assert_eq!(limit(&quota, 3), (400, Bound::Given("--max-data", n3)));
+    }
+
+    #[test]
+    fn small_keys_count_with_their_bytes_on_disk() {
+        let dir = tempfile::tempdir().unwrap();
+        let quota = Quota::open(NodeId::numbered(1), None, dir.path(), Some(10 * MIB));
+        let usage = quota.usage(DataSize { memory: MIB * 3 / 2, on_disk: MIB / 4 }, |_| true);
+        assert_eq!((usage.max_data_bytes, usage.write_limit(), usage.warning()), (6 * MIB, MIB * 9 / 4, None));
     }
 }

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::upgrade::{self, Admission, Answered, DialError, PeerProtocol};
 use crate::http::limits::offers::Offer;
-use crate::http::limits::quota::{Quota, Stated};
+use crate::http::limits::quota::{Capacity, Quota};
 use crate::http::reply::Reply;
 use crate::net::driver::Handle;
 use crate::net::lane::LaneKind;
@@ -170,13 +170,13 @@ where
     P: Protocol<Peer = A::Peer, Message: Wire + Send, Command: Send, Timer: Send> + 'static,
 {
     let (policy, streams, handle) = (Arc::clone(admission), Arc::clone(streams), handle.clone());
-    let limit = Stated::in_headers(request.headers());
+    let capacity = Capacity::in_headers(request.headers());
     let offer = Offer::in_headers(request.headers());
     let is_urgent = is_urgent(request.headers());
     let lane = if is_urgent { LaneKind::Urgent } else { LaneKind::Main };
     let mut reply = upgrade::accept(request, &**admission, async move |from, stream| {
         if let Some(quota) = policy.quota() {
-            quota.record(from, limit);
+            quota.record(from, capacity);
             quota.record_offer(from, offer);
         }
         let replaced = streams.register(from, lane);

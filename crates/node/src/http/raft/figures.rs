@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use netbelt_protocols::defaults::MAX_LIST_LIMIT;
 use netbelt_protocols::kv::KeyValue;
+use netbelt_protocols::memory::DataSize;
 use netbelt_protocols::replicated::Application;
 use netbelt_protocols::replicated::json::InJson;
 use netbelt_protocols::state_machine::JsonMachine;
@@ -31,7 +32,7 @@ pub struct Figures {
     pub(crate) leases: usize,
     pub(crate) sessions: usize,
     pub(crate) forgotten_names: usize,
-    pub(crate) data_bytes: u64,
+    pub(crate) size: DataSize,
     pub(crate) history: Option<History>,
     pub(crate) has_alarm: bool,
     /// The data format of the store. `None` for a user's service.
@@ -48,7 +49,7 @@ impl Served for KeyValue {
             leases: store.leases().count(),
             sessions: sessions.len(),
             forgotten_names: sessions.forgotten_names(),
-            data_bytes: store.memory(),
+            size: store.size(),
             history: Some(History::of(store)),
             has_alarm: !store.alarms().is_empty(),
             format: Some(self.state().format()),

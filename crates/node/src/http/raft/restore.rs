@@ -17,10 +17,14 @@ use crate::http::reply::{self, Refusal, Reply};
 use crate::net::disk_room::DiskRoom;
 
 pub(super) async fn room(node: &StoreApi) -> Result<Reply, Refusal> {
-    let snapshot_bytes = node.machine.inspect(|machine| machine.state().snapshot_bytes()).await?;
+    let info = node.info.clone();
+    let (snapshot_bytes, usage) =
+        node.machine.inspect(move |machine| (machine.state().snapshot_bytes(), info.usage(machine))).await?;
     let (quota, reserve_bytes) = (node.info.members.quota.clone(), node.info.reserve.bytes());
-    let measure =
-        move || quota.map_or(Ok(None), |quota| DiskRoom::measure(quota.data_dir(), reserve_bytes, snapshot_bytes));
+    let limit = usage.map(|usage| usage.limits.data_on_disk).filter(|limit| *limit < u64::MAX);
+    let measure = move || {
+        quota.map_or(Ok(None), |quota| DiskRoom::measure(quota.data_dir(), reserve_bytes, snapshot_bytes, limit))
+    };
     let _turn = node.memory.turn_to_copy().await?; // limits the threads that wait for a stalled disk
     match threads::blocking("disk-room", measure).await {
         Ok(room) => Ok(reply::json(StatusCode::OK, &room)),
@@ -41,9 +45,8 @@ pub(super) async fn step(node: &StoreApi, request: Request<Incoming>) -> Result<
         node.latest_version(call.timeout).await?; // this node may not have applied an alarm yet
         let info = node.info.clone();
         let usage = node.machine.inspect(move |machine| info.usage(machine)).await?;
-        if let Some(usage) =
-            usage.filter(|usage| plan.memory > ceiling(usage.max_data_bytes) || usage.max_data_bytes == 0)
-        {
+        // The plan has no size on disk, so the client compares that with `room`.
+        if let Some(usage) = usage.filter(|usage| plan.memory > ceiling(usage.limits.data) || usage.limits.data == 0) {
             return Err(usage.refusal());
         }
     }

@@ -80,7 +80,7 @@ impl StoreApi {
         let if_full = async || {
             let (info, write) = (self.info.clone(), write.clone());
             let check = self.machine.inspect(move |machine| {
-                info.usage(machine).filter(|usage| machine.state().would_exceed(&write, usage.max_data_bytes))
+                info.usage(machine).filter(|usage| machine.state().would_exceed(&write, usage.write_limit()))
             });
             check.await.ok().flatten()
         };

@@ -56,7 +56,7 @@ impl ReplicaApi {
     async fn explain_rejection(&self, write: EncodedRequest) -> Refusal {
         let info = self.info.clone();
         let if_full = self.machine.inspect(move |machine| {
-            info.usage(machine).filter(|usage| machine.state().would_exceed(&write, usage.max_data_bytes))
+            info.usage(machine).filter(|usage| machine.state().would_exceed(&write, usage.write_limit()))
         });
         let full = if_full.await.ok().flatten().zip(self.info.roster.quota.as_ref());
         full.map_or_else(Refusal::overloaded, |(usage, quota)| quota.reject(&usage))
