@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use super::etcd_backups::snapshot_response;
 use super::etcd_command::tool;
@@ -15,7 +15,7 @@ fn ctl(cluster: &Cluster, number: usize, line: &str) -> ProcessResult {
 
 /// Returns a stopped cluster, in which the copy of each node has the key `colour` with its own name. n3 has the newest.
 fn restored_cluster() -> Cluster {
-    // A pause must cause no election, because terms could then hide the conflict.
+    // A pause must cause no election, because each copy needs the writes of its node.
     let mut cluster = Cluster::of_three_not_started().with_timeout("2s..3s").started();
     let copy_of = |cluster: &Cluster, number| cluster.dir().join(format!("copy{number}"));
     for number in 0..3 {
@@ -79,6 +79,21 @@ fn newest_copy_that_starts_last_serves_nothing_and_can_be_saved_and_replaced() {
     assert!(saved["keys"].as_u64() >= Some(25), "{saved}");
     ctl(&cluster, 0, "members remove n3").expect(0);
     assert_eq!(rejoin(&mut cluster, 2, 0).value("colour").as_deref(), Some("new"));
+}
+
+#[test]
+fn term_comes_from_the_clock_only_after_a_restart_of_all_members() {
+    let mut cluster = Cluster::of_three();
+    let term = |cluster: &Cluster| {
+        cluster.node(1).set("key", "value");
+        cluster.node(1).get("/status").json()["term"].as_u64().unwrap()
+    };
+    let seconds_since_2026 = || UNIX_EPOCH.elapsed().unwrap().as_secs().saturating_sub(1_767_225_600);
+    assert!(term(&cluster) < 1000);
+    let before = seconds_since_2026();
+    (0..3).for_each(|number| cluster.kill(number));
+    (0..3).for_each(|number| cluster.restart(number));
+    assert!((before..seconds_since_2026() + 1000).contains(&term(&cluster)));
 }
 
 #[test]

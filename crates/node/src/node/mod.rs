@@ -8,6 +8,7 @@ pub mod reach;
 pub mod replica;
 mod site;
 mod storage;
+mod term_clock;
 mod upkeep;
 mod waiting;
 

@@ -3,10 +3,12 @@
 //! A client writes new keys. After the restore, each node that answers must have the last acknowledged key. After the faults end, each
 //! node must serve a read, unless it has stopped because its committed entries contradict its leader's. A majority must serve.
 //!
-//! All snapshots are from one term. With an election between them, not every conflict is visible.
+//! Leaders pause or restart between the snapshots, so the older copies do not know all terms that were used.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,9 +23,11 @@ use netbelt_protocols::kv::command::{Operation, SessionRequest};
 use netbelt_protocols::kv::request::{Read, Reply};
 use netbelt_protocols::kv::{KeyValue, StoreNode};
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::raft::{self, Record};
+use netbelt_protocols::raft::{self, Record, Term};
 use netbelt_protocols::replicated::{Answer, Ask, Command, Event, RequestId};
 
+/// The seconds that a restore takes. They exceed the number of elections before it.
+const RESTORE_SECONDS: u64 = 60;
 const TICK: Duration = Duration::from_millis(10);
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(200);
 
@@ -43,6 +47,8 @@ enum Pending {
 struct Run {
     world: World<StoreNode>,
     rng: ChaCha8Rng,
+    /// The seconds of the wall clock, from which a starting node takes its `cold_term`.
+    clock: Arc<AtomicU64>,
     nodes: Vec<NodeId>,
     requests: u64,
     pending: BTreeMap<RequestId, Pending>,
@@ -62,13 +68,17 @@ pub fn run(seed: u64) -> Result<Report, String> {
         ..raft::Config::new(nodes[0], 0, nodes.iter().copied())
     };
     let snapshot_every = pick(&mut rng, &[1000, 10_000, u64::MAX]);
+    let clock = Arc::new(AtomicU64::new(1000));
+    let seconds = Arc::clone(&clock);
     let spawn = move |id, boot_nonce, records| {
-        let config = raft::Config { id, boot_nonce, ..config.clone() };
+        let config =
+            raft::Config { id, boot_nonce, cold_term: Term(seconds.load(Ordering::Relaxed)), ..config.clone() };
         StoreNode::recover(config, snapshot_every, records).expect("the configuration and its records are valid")
     };
     let mut run = Run {
         world: World::new(rng.next_u64(), nodes.clone(), Box::new(spawn), Keep::Nothing),
         rng,
+        clock,
         nodes,
         requests: 0,
         pending: BTreeMap::new(),
@@ -86,13 +96,29 @@ impl Run {
         self.run_for(RECOVERY / 3..=RECOVERY / 3)?;
         let mut disks = Vec::new();
         for node in self.nodes.clone() {
+            self.disturb_leader()?;
             self.run_for(Duration::ZERO..=Duration::from_secs(1))?;
             disks.push((node, self.world.disk(node).to_vec()));
         }
         if self.contradicted() > 0 { Err("a node has stopped before the restore".to_owned()) } else { Ok(disks) }
     }
 
+    /// Causes an election in every second call.
+    fn disturb_leader(&mut self) -> Result<(), String> {
+        let leader = self.world.machines().find_map(|machine| machine.raft().leader());
+        match (leader, self.rng.next_u64() % 4) {
+            (Some(leader), 0) => self.world.pause(leader, Duration::from_secs(1)),
+            (Some(leader), 1) => {
+                self.world.crash(leader);
+                self.world.restart(leader);
+            }
+            _ => return Ok(()),
+        }
+        self.run_for(Duration::from_secs(1)..=Duration::from_secs(2))
+    }
+
     fn restore(&mut self, mut disks: Vec<(NodeId, Vec<Record>)>) -> Result<(), String> {
+        self.clock.fetch_add(RESTORE_SECONDS, Ordering::Relaxed);
         for (node, records) in &disks {
             self.world.restore(*node, records.clone());
         }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, UNIX_EPOCH};
 
 use netbelt_protocols::bully::{Bully, Id, Promise, Term, keeps_majority};
 
@@ -14,11 +13,10 @@ use crate::net::writer::{self, DiskMetrics, RecordKind, Writer};
 use crate::node::error::Error;
 use crate::node::site::Site;
 use crate::node::storage::{open_log, replay, start_writer};
+use crate::node::term_clock;
 
 /// Each record replaces all earlier records.
 const RECORDS: RecordKind<Promise> = RecordKind { entries: |_| 1, begins: |_| true, completes: |_| true };
-/// The start of 2026 in Unix time. Terms that count seconds from then fit into 31 bits until 2094.
-const TERM_EPOCH: Duration = Duration::from_secs(1_767_225_600);
 
 pub(super) struct Recovered {
     pub(super) machine: Bully,
@@ -38,7 +36,7 @@ pub(super) struct Memory {
 
 pub(super) fn recover(site: &Site, config: &Config) -> Result<Recovered, Error> {
     let machine = |promise| {
-        let clock = UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(TERM_EPOCH);
+        let clock = term_clock::now();
         Bully::recover(config.machine.clone(), promise).map(|machine| machine.with_clock(clock)).map_err(Error::config)
     };
     if !config.stores_votes {
