@@ -1,4 +1,4 @@
-//! Writes a node's lines to stdout and stderr without letting a stalled reader stall the node.
+//! Writes a server's lines to stdout and stderr without letting a stalled reader stall the server.
 //!
 //! A thread writes each stream. While the reader keeps up, the caller waits for that thread, so the streams keep their order, and a kill
 //! loses no line. Otherwise lines are queued, and beyond a limit dropped and counted.
@@ -21,12 +21,12 @@ const LOG_TIMEOUT: Duration = Duration::from_millis(50);
 const STDOUT_TIMEOUT: Duration = Duration::from_secs(1);
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-static IS_STARTED: AtomicBool = AtomicBool::new(false);
 pub(super) static STDOUT: Outlet = Outlet::new(false);
 pub(super) static STDERR: Outlet = Outlet::new(true);
 
 pub(super) struct Outlet {
     is_stderr: bool,
+    is_started: AtomicBool,
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -40,15 +40,6 @@ struct State {
     error: Option<io::Error>,
 }
 
-/// Starts the threads. Until then, a write blocks its caller.
-pub(super) fn start() -> io::Result<()> {
-    for outlet in [&STDOUT, &STDERR] {
-        threads::spawn("outlet", || outlet.run())?;
-    }
-    IS_STARTED.store(true, Ordering::Relaxed);
-    Ok(())
-}
-
 /// Waits a short time for the queued lines.
 pub(super) fn finish() {
     [&STDOUT, &STDERR].into_iter().for_each(|outlet| drop(outlet.wait(outlet.lock(), EXIT_TIMEOUT)));
@@ -57,12 +48,19 @@ pub(super) fn finish() {
 impl Outlet {
     const fn new(is_stderr: bool) -> Self {
         let state = State { queued: Vec::new(), is_busy: false, dropped: 0, error: None };
-        Self { is_stderr, state: Mutex::new(state), changed: Condvar::new() }
+        Self { is_stderr, is_started: AtomicBool::new(false), state: Mutex::new(state), changed: Condvar::new() }
+    }
+
+    /// Starts the thread. Until then, a write blocks its caller.
+    pub(super) fn start(&'static self) -> io::Result<()> {
+        threads::spawn("outlet", || self.run())?;
+        self.is_started.store(true, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Writes whole lines. An error is reported only if it occurs without delay.
     pub(super) fn write(&self, lines: &[u8]) -> io::Result<()> {
-        if !IS_STARTED.load(Ordering::Relaxed) {
+        if !self.is_started.load(Ordering::Relaxed) {
             return self.write_now(lines);
         }
         let readiness = self.readiness();
