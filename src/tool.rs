@@ -7,7 +7,8 @@
 //! - [`connect`] has a time limit. Limit each later wait with `tokio::time`, and fail with [`Kind::Deadline`].
 //! - [`Output::result`] prints text or a JSON line. Pass a peer's text through [`escaped`] before it reaches a terminal.
 //! - A [`Failure`] ends the tool. Its message goes to stderr, and with `--json` also to stdout, as
-//!   `{"event":"error","kind":"refused","message":".."}`. `?` converts an `io::Error` into one with [`Kind::Local`].
+//!   `{"event":"error","kind":"refused","message":".."}`. `?` converts an `io::Error` into one with [`Kind::Local`], and
+//!   gives an error of the store's [`client`](crate::client) the exit code of `raft-ctl`.
 //!
 //! | exit code | meaning | [`Kind`] |
 //! |---|---|---|

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::key_options::KeyFiles;
-use super::remedies::code_of;
 use crate::command::{Failure, Kind};
 use netbelt_base::address::{LOOK_UP_TIMEOUT, look_up_ahead};
 use netbelt_client::http::connection::ClientError;
@@ -48,6 +47,5 @@ pub(super) fn status_failure(error: Error) -> Failure {
         _ if error.is_key_mismatch() => Kind::Peer,
         _ => Kind::Unreachable,
     };
-    let code = code_of(&error);
-    Failure::of(kind, error).code(code)
+    Failure::from(error).with_kind(kind)
 }

@@ -136,6 +136,11 @@ impl Failure {
         Self { code: code.into(), ..self }
     }
 
+    #[doc(hidden)]
+    pub fn with_kind(self, kind: Kind) -> Self {
+        Self { kind, ..self }
+    }
+
     /// Returns the `error` event.
     #[doc(hidden)]
     pub fn json(&self) -> Value {

@@ -46,6 +46,8 @@ pub mod binary;
 #[doc(hidden)]
 pub mod documents;
 mod error;
+#[cfg(feature = "tool")]
+mod failure;
 #[doc(hidden)]
 pub mod http;
 mod lease;

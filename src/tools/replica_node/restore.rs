@@ -15,7 +15,6 @@ use super::args::NAME;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, OrFail, Output, args, stdio};
 use crate::tools::key_options::KeyFiles;
-use crate::tools::remedies::code_of;
 use crate::tools::{client, counted};
 use netbelt_base::{line_reader, text};
 use netbelt_client::Error;
@@ -147,10 +146,9 @@ fn unreadable(file: &Path) -> String {
 }
 
 fn failure(error: Error) -> Failure {
-    let code = code_of(&error);
     match error {
-        Error::Rejected(..) => Failure::of(Kind::No, error).code(code),
-        Error::Undecided(_) => Failure::of(Kind::Deadline, error).code(code),
+        Error::Rejected(..) => Failure::from(error).with_kind(Kind::No),
+        Error::Undecided(_) => error.into(),
         _ => client::status_failure(error),
     }
 }

@@ -55,7 +55,7 @@ fn server_with_a_full_log_serves_and_stops() {
         let ready = lines.find(|line| line.contains(r#""event":"ready""#)).unwrap();
         let addr =
             serde_json::from_str::<serde_json::Value>(&ready).unwrap()["addr"].as_str().unwrap().parse().unwrap();
-        let mut client = http::Connection::connect(addr).unwrap();
+        let mut client = http::Http::connect(addr).unwrap();
         client.send("no greeting of a peer\n").unwrap();
         client.finish_sending().unwrap();
         drop(client.until_closed());
