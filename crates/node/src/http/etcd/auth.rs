@@ -8,8 +8,8 @@ use netbelt_client::tls::Keyring;
 
 /// Returns the keys that apply to clients.
 fn keyring(context: &Context) -> Option<&Keyring> {
-    let members = &context.etcd.node.info.members;
-    members.keyring.as_deref().filter(|_| !members.has_client_ports)
+    let settings = &context.etcd.node.info.settings;
+    settings.keyring.as_deref().filter(|_| !settings.has_client_ports)
 }
 
 /// Authentication is enabled if this node demands a token or a certificate. The revision is that of an etcd without users.

@@ -155,7 +155,7 @@ pub(super) async fn snapshot(
     if is_stale {
         tracing::warn!("sending a backup without a leader, so it may lack acknowledged writes");
     }
-    let format = if node.info.members.is_etcd { backup::Format::Etcd } else { backup::Format::Own };
+    let format = if node.info.settings.is_etcd { backup::Format::Etcd } else { backup::Format::Own };
     let backup::Opened { header, mut parts, .. } = backup::open(node, is_stale, REQUEST_TIMEOUT, format).await?;
     let (mut digest, mut size) = (digest::Context::new(&SHA256), 0);
     let response =

@@ -77,7 +77,7 @@ fn of_machine(info: &NodeInfo, machine: &StoreNode, is_halted: bool) -> Registry
     ] {
         register_gauge(&mut registry, name, help, Some(value));
     }
-    let quota = info.members.quota.as_ref().map(|quota| usage(machine, quota).max_data_bytes);
+    let quota = info.quota.as_ref().map(|quota| usage(machine, quota).max_data_bytes);
     register_gauge(&mut registry, "etcd_server_quota_backend_bytes", "Limit of the data", quota);
     registry
 }

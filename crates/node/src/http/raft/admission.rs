@@ -9,29 +9,32 @@ use netbelt_protocols::node_id::NodeId;
 use tokio::time::timeout;
 
 use super::copies;
-use super::dialler::QUESTION;
+use super::endpoint::QUESTION;
 use super::figures::Served;
 use super::node::RaftApi;
 use super::peers::FORWARDED;
+use super::status::NodeInfo;
 use crate::http::peering::hello::{ClientAddrs, hello_in, introduce};
 use crate::http::peering::peers;
 use crate::http::reply::{Refusal, Reply, json};
-use crate::http::upgrade::{self, Admission, parse_header};
+use crate::http::upgrade::{self, parse_header};
 
 /// How long a step may hold a dial. This is half of the dialler's timeout.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 pub(super) async fn answer(node: &RaftApi<impl Served>, request: Request<Incoming>) -> Result<Reply, Refusal> {
-    let (members, headers) = (&node.info.members, request.headers());
-    let accept = |request| peers::accept(request, members, &node.peer_streams, &node.machine.handle);
+    let (NodeInfo { members, settings, .. }, headers) = (&node.info, request.headers());
+    let accept = |request| peers::accept(request, &node.endpoint, &node.peer_streams, &node.machine.handle);
     let Some(from) = upgrade::dialler(&request) else { return Ok(accept(request)) };
     let is_for_this =
-        upgrade::callee(headers) == Some(node.info.id) && upgrade::is_from_peer(&request, members.protocol());
+        upgrade::callee(headers) == Some(node.info.id) && upgrade::is_from_peer(&request, settings.protocol());
     if headers.contains_key(QUESTION) {
         return answer_question(node, from, is_for_this);
     }
     members.wait_for_join_response().await;
-    if let Some(why) = members.record_claim(from, headers).or_else(|| members.check_backup(from, headers)) {
+    if let Some(why) =
+        members.record_claim(from, headers, settings.has_client_ports).or_else(|| members.check_backup(from, headers))
+    {
         return Err(Refusal::new(StatusCode::CONFLICT, &why));
     }
     if is_for_this {
@@ -47,7 +50,7 @@ pub(super) async fn answer(node: &RaftApi<impl Served>, request: Request<Incomin
         members.record_client_addrs(from, client_addrs);
     }
     if is_main && reply.status() == StatusCode::SWITCHING_PROTOCOLS {
-        dialled.inspect(|addr| members.record_call(from, addr, &node.info.addr));
+        dialled.inspect(|addr| members.record_call(from, addr, &settings.addr));
         let highest = node.machine.handle.configure(move |machine| machine.on_peer_accepted(from));
         if let Ok(Ok(Some(id))) = timeout(PATIENCE, highest).await {
             reply.headers_mut().insert(FORWARDED, HeaderValue::from(id.0));
@@ -67,9 +70,9 @@ fn answer_question(node: &RaftApi<impl Served>, from: NodeId, is_for_this: bool)
 }
 
 async fn check_for_copy(node: &RaftApi<impl Served>, from: NodeId, headers: &HeaderMap) -> Result<(), Refusal> {
-    let is_unchecked = |hello: &_| !copies::addrs_to_ask(&node.dialler, from, hello).is_empty();
+    let is_unchecked = |hello: &_| !copies::addrs_to_ask(&node.endpoint, from, hello).is_empty();
     let Some(hello) = hello_in(headers).filter(is_unchecked) else { return Ok(()) };
-    timeout(PATIENCE, copies::check(&node.dialler, from, hello, None)).await.map_err(|_| {
+    timeout(PATIENCE, copies::check(&node.endpoint, from, hello, None)).await.map_err(|_| {
         Refusal::unavailable(&format!("{} is checking that the previous process of {from} has ended", node.info.id))
     })
 }

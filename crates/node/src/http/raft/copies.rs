@@ -7,24 +7,24 @@ use std::sync::{Arc, PoisonError};
 
 use netbelt_protocols::node_id::NodeId;
 
-use super::dialler::{Dialler, ask};
+use super::endpoint::{Endpoint, ask};
 use crate::net::identity::boot_history::Boot;
 use crate::net::identity::known_peers::Hello;
 
 /// Returns the addresses that must be asked before `hello` is accepted.
-pub(super) fn addrs_to_ask(from: &Dialler, peer: NodeId, hello: &Hello) -> Vec<String> {
+pub(super) fn addrs_to_ask(from: &Endpoint, peer: NodeId, hello: &Hello) -> Vec<String> {
     let known = from.members.known_peers().start_replaced_by(peer.as_str(), hello);
     known.map(|known| from.members.addrs_of_start(peer, known)).unwrap_or_default()
 }
 
 /// Stores the start in `hello`, either as the member or as a copy. It is the response of `dialled`, or else a call. The check
 /// continues if the caller gives up.
-pub(super) async fn check(from: &Dialler, peer: NodeId, hello: Hello, dialled: Option<String>) {
+pub(super) async fn check(from: &Arc<Endpoint>, peer: NodeId, hello: Hello, dialled: Option<String>) {
     let turn = {
         let mut checks = from.members.copy_checks.lock().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(checks.entry(peer).or_default())
     };
-    let (turn, from) = (turn.lock_owned().await, from.clone());
+    let (turn, from) = (turn.lock_owned().await, Arc::clone(from));
     let checking = tokio::spawn(async move {
         let (_turn, members, start) = (turn, &from.members, hello.starts.latest());
         let Some(known) = members.known_peers().start_replaced_by(peer.as_str(), &hello) else { return };
@@ -43,7 +43,7 @@ pub(super) async fn check(from: &Dialler, peer: NodeId, hello: Hello, dialled: O
 }
 
 /// Returns true if the `known` start still answers. If both processes are new, the one at the better address is the member.
-async fn has_rival(from: &Dialler, peer: NodeId, known: Boot, hello: &Hello, dialled: Option<&str>) -> bool {
+async fn has_rival(from: &Endpoint, peer: NodeId, known: Boot, hello: &Hello, dialled: Option<&str>) -> bool {
     let mut is_first = None;
     for addr in addrs_to_ask(from, peer, hello) {
         let answer = if Some(addr.as_str()) == dialled { Some(hello.clone()) } else { ask(&addr, from, peer).await };

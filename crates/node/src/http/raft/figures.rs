@@ -15,7 +15,7 @@ use super::history::History;
 const MAX_DEBUG_BYTES: usize = 1 << 20;
 
 /// A state that a node can serve.
-pub trait Served: Application {
+pub(crate) trait Served: Application {
     fn figures(&self) -> Figures {
         Figures::default()
     }
@@ -27,7 +27,7 @@ pub trait Served: Application {
 }
 
 #[derive(Default)]
-pub struct Figures {
+pub(crate) struct Figures {
     pub(crate) keys: usize,
     pub(crate) leases: usize,
     pub(crate) sessions: usize,

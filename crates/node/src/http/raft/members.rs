@@ -92,7 +92,7 @@ async fn list(node: &RaftApi<impl Served>, request: &Request<Incoming>) -> Resul
         barrier(node, parameters.timeout()?).await?;
     }
     let info = node.info.clone();
-    let rows = node.machine.inspect(move |machine| rows(machine, &info.members, &info.addr)).await?;
+    let rows = node.machine.inspect(move |machine| rows(machine, &info.members, &info.settings.addr)).await?;
     Ok(json(StatusCode::OK, &serde_json::json!({ "members": rows })))
 }
 
@@ -102,13 +102,13 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
     let (body, _room) = node.memory.body(body).await?;
     let Addition { id, addr, incarnation, service } = from_json(&body)?;
     // Only a node that asks for itself sends its incarnation.
-    if incarnation.is_some() && service.as_deref() != node.info.members.service {
-        let own = node.info.members.service.unwrap_or("raft-node");
+    if incarnation.is_some() && service.as_deref() != node.info.settings.service {
+        let own = node.info.settings.service.unwrap_or("raft-node");
         return Err(Refusal::new(StatusCode::CONFLICT, &format!("this is a cluster of another program, {own}")));
     }
     let id = node_id(&id)?;
     checked_addr(&addr)?;
-    let tokens = head.headers.get(TOKEN).zip(node.info.members.token.as_ref());
+    let tokens = head.headers.get(TOKEN).zip(node.info.settings.token.as_ref());
     let is_stranger = tokens.is_some_and(|(theirs, own)| theirs != own);
     if let Some(claims) = node.info.members.claims.as_ref().filter(|_| incarnation.is_some()) {
         claims.withdraw(id);
@@ -130,7 +130,7 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
         .machine
         .inspect(move |machine| {
             let cluster = machine.application().cluster().map(RandomId);
-            (machine.raft().configuration().clone(), cluster, rows(machine, &info.members, &info.addr))
+            (machine.raft().configuration().clone(), cluster, rows(machine, &info.members, &info.settings.addr))
         })
         .await?;
     let member = configuration.members().get(&id);
@@ -209,8 +209,10 @@ pub(in crate::http) async fn remove(node: &RaftApi<impl Served>, id: NodeId, tim
     require_cluster(node).await?;
     barrier(node, timeout).await?;
     let info = node.info.clone();
-    let needed =
-        node.machine.inspect(move |machine| removal_conflict(&rows(machine, &info.members, &info.addr), id)).await?;
+    let needed = node
+        .machine
+        .inspect(move |machine| removal_conflict(&rows(machine, &info.members, &info.settings.addr), id))
+        .await?;
     if let Some(why) = needed {
         return Err(Refusal::new(StatusCode::CONFLICT, &why).retry_after(1));
     }

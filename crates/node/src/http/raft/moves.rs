@@ -1,13 +1,14 @@
 //! Lets the leader write the new address of a member into the log.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use netbelt_protocols::raft::{RoleName, Seat};
 use netbelt_protocols::replicated::{Application, Replicated};
 
 use super::address_book::Move;
-use super::dialler::{Dialler, is_at};
+use super::endpoint::{Endpoint, is_at};
 use crate::net::driver::{Handle, Stopped};
 use crate::net::identity::random_id::MemberAddr;
 
@@ -15,7 +16,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// One timeout must not cancel a correction, but the far end of a tunnel never answers.
 const ATTEMPTS: u32 = 3;
 
-pub(crate) async fn log_moves<A: Application>(node: Handle<Replicated<A>>, from: Dialler) -> Result<(), Stopped> {
+pub(crate) async fn log_moves<A: Application>(node: Handle<Replicated<A>>, from: Arc<Endpoint>) -> Result<(), Stopped> {
     let mut dismissed = BTreeMap::<_, (Move, u32)>::new();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -40,7 +41,7 @@ pub(crate) async fn log_moves<A: Application>(node: Handle<Replicated<A>>, from:
 }
 
 /// Returns true if the member answers at the new address, and not at the logged one.
-async fn is_real(found: &Move, from: &Dialler) -> bool {
+async fn is_real(found: &Move, from: &Endpoint) -> bool {
     let Some(start) = found.start else { return true };
     let logged = MemberAddr::of(&found.entry).addr;
     (found.is_abandoned || !is_at(&logged, from, found.id, start).await)

@@ -1,14 +1,13 @@
 //! State that all request handlers of a Raft node share, including the handle to the state machine.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::TryFutureExt;
 use hyper::Request;
 
 use super::answers::RequestResult;
-use super::dialler::Dialler;
+use super::endpoint::Endpoint;
 use super::events;
 use super::listeners::Listeners;
 use super::status::NodeInfo;
@@ -20,8 +19,6 @@ use crate::http::limits::memory::Memory;
 use crate::http::machine::{Halted, Machine, SideEffect};
 use crate::http::peering::peers::Streams;
 use crate::http::reply::Refusal;
-use crate::http::upgrade::Admission;
-use crate::net::advertise::ServerAddress;
 use crate::net::driver::{Handle, Stopped};
 use netbelt_protocols::defaults::REQUEST_TIMEOUT;
 use netbelt_protocols::raft::RoleName;
@@ -36,7 +33,7 @@ pub(crate) struct RaftApi<A: Application> {
     pub(in crate::http) tally: Arc<Tally>,
     pub(in crate::http) memory: Memory,
     pub(super) peer_streams: Arc<Streams>,
-    pub(super) dialler: Dialler,
+    pub(super) endpoint: Arc<Endpoint>,
 }
 
 impl<A: Application> RaftApi<A> {
@@ -44,24 +41,17 @@ impl<A: Application> RaftApi<A> {
         handle: Handle<Replicated<A>>,
         info: NodeInfo,
         listeners: &Listeners<A::Reply>,
-        first_request: u64,
+        endpoint: Arc<Endpoint>,
         halted: Halted,
     ) -> Self {
         let Listeners { requests, shutdown, feed, tally, .. } = listeners.clone();
         let events = events::publish(info.id, handle.clone(), Arc::clone(&info.members), feed.clone());
         tokio::spawn(shutdown.clone().run_until_cancelled_owned(events));
-        let next_id = Arc::clone(&info.members.next_request);
-        next_id.fetch_max(first_request, Ordering::Relaxed);
+        let next_id = Arc::clone(&endpoint.next_request);
         let machine = Arc::new(Machine::new(handle, requests, next_id, halted, info.disk.clone()));
-        let (members, reader) = (Arc::clone(&info.members), Arc::clone(&machine));
-        tokio::spawn(shutdown.run_until_cancelled_owned(async move { members.readiness.measure(&reader).await }));
-        let dialler =
-            Dialler { id: info.id, place: ServerAddress::Said(info.addr.clone()), members: Arc::clone(&info.members) };
-        Self { machine, info, feed, tally, memory: Memory::default(), peer_streams: Arc::default(), dialler }
-    }
-
-    pub(crate) fn with_dialler(self, dialler: Dialler) -> Self {
-        Self { dialler, ..self }
+        let (readiness, reader) = (Arc::clone(&info.readiness), Arc::clone(&machine));
+        tokio::spawn(shutdown.run_until_cancelled_owned(async move { readiness.measure(&reader).await }));
+        Self { machine, info, feed, tally, memory: Memory::default(), peer_streams: Arc::default(), endpoint }
     }
 
     /// Sends a request to the state machine at once.
@@ -107,7 +97,8 @@ impl<A: Application> RaftApi<A> {
     }
 
     pub(super) fn check_origin<B>(&self, request: &Request<B>, on_loopback: bool) -> Result<(), Refusal> {
-        origin::check(request, on_loopback, &self.info.addr, &self.info.names, self.info.members.protocol())
+        let settings = &self.info.settings;
+        origin::check(request, on_loopback, &settings.addr, &settings.host_names, settings.protocol())
     }
 
     /// Transfers the leadership to another voter if this node is the leader. By default, it waits as long as that can take.

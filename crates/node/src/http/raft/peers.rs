@@ -3,8 +3,8 @@
 //! Each side verifies the identity of the other before any message is exchanged. See [`handshake`].
 
 use std::convert::Infallible;
-use std::sync::OnceLock;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,8 +12,7 @@ use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderName};
 
 use super::copies;
-use super::dialler::{Dialler, introduce_settings, is_at};
-use super::members_table::Members;
+use super::endpoint::{Endpoint, is_at};
 use crate::http::limits::quota::Quota;
 use crate::http::peering::handshake::{self, Handshake};
 use crate::http::peering::hello::hello_in;
@@ -26,7 +25,6 @@ use crate::net::link::{Connection, Outbox};
 use crate::net::links::Links;
 use netbelt_protocols::defaults::RECONNECT;
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::replicated::PROTOCOL;
 
 /// The highest id of a request that the dialler's name has forwarded to the receiver in this term.
 pub(super) const FORWARDED: HeaderName = HeaderName::from_static("netbelt-forwarded");
@@ -34,16 +32,16 @@ pub(super) const FORWARDED: HeaderName = HeaderName::from_static("netbelt-forwar
 const RETURN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Keeps the link to the peer `to` at `addr` up.
-pub(crate) async fn keep_up(addr: &str, from: &Dialler, to: NodeId, outbox: &Outbox) {
+pub(crate) async fn keep_up(addr: &str, from: &Arc<Endpoint>, to: NodeId, outbox: &Outbox) {
     let name = format!("{to} at {addr}");
     tokio::select! {
-        () = peers::keep_up(&*from.members, to, &name, outbox, |lane| dial(addr, from, to, lane)) => {}
+        () = peers::keep_up(&**from, to, &name, outbox, |lane| dial(addr, from, to, lane)) => {}
         never = search(addr, from, to, outbox) => match never {},
     }
 }
 
 /// Moves the link to another address of the peer while `addr` fails, and back once the operator's address works.
-async fn search(addr: &str, from: &Dialler, to: NodeId, outbox: &Outbox) -> Infallible {
+async fn search(addr: &str, from: &Arc<Endpoint>, to: NodeId, outbox: &Outbox) -> Infallible {
     loop {
         tokio::time::sleep(*RECONNECT.end()).await;
         let better =
@@ -55,7 +53,7 @@ async fn search(addr: &str, from: &Dialler, to: NodeId, outbox: &Outbox) -> Infa
     }
 }
 
-async fn working_option(addr: &str, from: &Dialler, to: NodeId) -> Option<String> {
+async fn working_option(addr: &str, from: &Arc<Endpoint>, to: NodeId) -> Option<String> {
     let preferred = from.members.preferred_addr(to).filter(|preferred| preferred != addr)?;
     let start = from.members.known_peers().start_of(to.as_str())?;
     if is_at(&preferred, from, to, start).await {
@@ -67,7 +65,7 @@ async fn working_option(addr: &str, from: &Dialler, to: NodeId) -> Option<String
 
 /// Refusals do not count, because they may be another node's. A call on the main lane would end the connection of a link that has
 /// just come up.
-async fn fallback(addr: &str, from: &Dialler, to: NodeId, outbox: &Outbox) -> Option<String> {
+async fn fallback(addr: &str, from: &Arc<Endpoint>, to: NodeId, outbox: &Outbox) -> Option<String> {
     for other in from.members.ordered_addrs(to) {
         if other != addr && !outbox.is_up() && matches!(call(&other, from, to, LaneKind::Urgent).await, Ok(Some(_))) {
             // `addr` may only be slower, or the peer may have started since the link's last attempt.
@@ -80,17 +78,16 @@ async fn fallback(addr: &str, from: &Dialler, to: NodeId, outbox: &Outbox) -> Op
 
 /// Connects to the peer `to` at `addr`. Returns `None` if the data directory of either node is still new, or if the peer's identity has
 /// changed, which this function logs itself.
-async fn dial(addr: &str, from: &Dialler, to: NodeId, lane: LaneKind) -> Result<Option<Connection>, DialError> {
+async fn dial(addr: &str, from: &Arc<Endpoint>, to: NodeId, lane: LaneKind) -> Result<Option<Connection>, DialError> {
     let dialled = call(addr, from, to, lane).await;
     if handshake::record_dial(from.members.known_peers(), to, &dialled) { Ok(None) } else { dialled }
 }
 
-async fn call(addr: &str, from: &Dialler, to: NodeId, lane: LaneKind) -> Result<Option<Connection>, DialError> {
+async fn call(addr: &str, from: &Arc<Endpoint>, to: NodeId, lane: LaneKind) -> Result<Option<Connection>, DialError> {
     let once = async |unchecked| {
         let call =
             RaftCall { from, to, addr, lane, handshake: Handshake::new(from.members.known_peers(), to), unchecked };
-        let dialling = (from.id, &from.place, from.members.keyring.as_deref());
-        peers::dial(addr, from.members.protocol(), dialling, to, lane, call).await
+        peers::dial(addr, from.settings.protocol(), from.dialling(), to, lane, call).await
     };
     let (first, second) = (OnceLock::new(), OnceLock::new());
     let dialled = once(&first).await;
@@ -101,7 +98,7 @@ async fn call(addr: &str, from: &Dialler, to: NodeId, lane: LaneKind) -> Result<
 
 /// One attempt to dial a Raft peer, including the identity handshake.
 struct RaftCall<'a> {
-    from: &'a Dialler,
+    from: &'a Endpoint,
     to: NodeId,
     addr: &'a str,
     lane: LaneKind,
@@ -113,7 +110,7 @@ struct RaftCall<'a> {
 impl Call for RaftCall<'_> {
     fn introduce(&self, headers: &mut HeaderMap) {
         self.handshake.introduce(headers);
-        introduce_settings(self.from, headers);
+        self.from.introduce_settings(headers);
     }
 
     fn judge(&mut self, status: StatusCode, headers: &HeaderMap) -> Verdict {
@@ -136,7 +133,7 @@ impl Call for RaftCall<'_> {
                 members.record_reached(self.to, self.addr, hello.starts.latest());
             }
             if let Some(forwarded) = upgrade::parse_header::<u64>(headers, &FORWARDED).filter(|id| *id < u64::MAX / 2) {
-                members.next_request.fetch_max(forwarded + 1, Ordering::Relaxed);
+                self.from.next_request.fetch_max(forwarded + 1, Ordering::Relaxed);
             }
         }
         verdict
@@ -147,7 +144,7 @@ impl Call for RaftCall<'_> {
     }
 }
 
-impl Admission for Members {
+impl Admission for Endpoint {
     type Hello = Hello;
 
     type Peer = NodeId;
@@ -157,19 +154,19 @@ impl Admission for Members {
     }
 
     fn id(&self) -> NodeId {
-        self.id()
+        self.settings.id
     }
 
     fn protocol(&self) -> PeerProtocol {
-        PeerProtocol { name: self.service.unwrap_or("netbelt-raft"), number: PROTOCOL }
+        self.settings.protocol()
     }
 
     fn peers_option(&self) -> &'static str {
-        self.known_peers().names().peers
+        self.members.known_peers().names().peers
     }
 
     fn links(&self) -> &Links<NodeId> {
-        self.links()
+        self.members.links()
     }
 
     fn hello_in(headers: &HeaderMap) -> Result<Hello, &'static str> {
@@ -183,23 +180,23 @@ impl Admission for Members {
         addr: Option<&str>,
         version: Option<Version>,
     ) -> Result<HeaderMap, Box<Reply>> {
-        let id = self.id();
+        let id = self.settings.id;
         let refuse = |status, why: &str| Box::new(error(status, why));
-        if self.is_cut(from) {
+        if self.members.is_cut(from) {
             return Err(refuse(StatusCode::FORBIDDEN, &format!("{id} ignores {from}, as POST /cut asked")));
         }
-        let known = self.known_peers();
-        if let Err(rejected) = handshake::verify_peer(known, from, hello, self.member_addr(from).as_ref()) {
-            if matches!(rejected, PeerRejected::NotAMember { .. }) && self.is_empty() {
+        let known = self.members.known_peers();
+        if let Err(rejected) = handshake::verify_peer(known, from, hello, self.members.member_addr(from).as_ref()) {
+            if matches!(rejected, PeerRejected::NotAMember { .. }) && self.members.is_empty() {
                 // This node is joining, and has no member list yet. Members often dial it this early, so the rejection is only temporary.
                 let why = format!("{id} does not know its cluster yet");
                 return Err(refuse(StatusCode::SERVICE_UNAVAILABLE, &why));
             }
             return Err(handshake::reject(known, from, hello, &rejected));
         }
-        self.record_version(from, version);
+        self.members.record_version(from, version);
         if let Some(addr) = addr {
-            self.record_addr(from, addr, hello.starts.latest());
+            self.members.record_addr(from, addr, hello.starts.latest());
         }
         handshake::accept(known, id, from, hello)
     }
@@ -209,18 +206,18 @@ impl Admission for Members {
     }
 
     async fn screen(&self, from: NodeId) -> impl FnMut(Bytes) -> Option<Bytes> + Send {
-        self.links().restart_grace(from);
+        self.members.links().restart_grace(from);
         Some
     }
 
     async fn wait_until_revoked(&self, from: NodeId) -> Revoked {
         tokio::select! {
-            () = self.wait_until_cut(from) => Revoked::Cut,
-            () = self.wait_until_removed(from) => Revoked::Removed,
+            () = self.members.wait_until_cut(from) => Revoked::Cut,
+            () = self.members.wait_until_removed(from) => Revoked::Removed,
         }
     }
 
     fn on_receive_error(&self, from: NodeId, why: &str, was_established: bool) {
-        self.known_peers().log_disconnect(from.as_str(), why, was_established);
+        self.members.known_peers().log_disconnect(from.as_str(), why, was_established);
     }
 }

@@ -46,7 +46,7 @@ impl<S: JsonMachine> ServiceApi<S> {
         let is_command = match (request.method(), request.uri().path()) {
             (&Method::POST, path @ ("/command" | "/query")) => path == "/command",
             (_, path @ ("/command" | "/query")) => return Err(Refusal::method("POST", &format!("use POST {path}"))),
-            (_, "/") => return welcome::SERVICE.answer(&request, self.0.info.id, &self.0.info.addr, None),
+            (_, "/") => return welcome::SERVICE.answer(&request, self.0.info.id, &self.0.info.settings.addr, None),
             _ => return routes::route(&self.0, request).await,
         };
         let timeout = Parameters::parse(request.uri().query(), &["timeout"])?.timeout()?;

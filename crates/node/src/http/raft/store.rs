@@ -2,7 +2,6 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::{Either, FutureExt};
@@ -60,7 +59,7 @@ impl Deref for StoreApi {
 impl StoreApi {
     pub(super) fn new(node: Arc<RaftApi<KeyValue>>, listeners: &Listeners<Reply>) -> Self {
         let (published, shutdown) = (listeners.published_version.subscribe(), listeners.shutdown.clone());
-        let recording = history::record_ages(Arc::clone(&node.info.members.ages), published.clone());
+        let recording = history::record_ages(Arc::clone(&node.info.ages), published.clone());
         tokio::spawn(shutdown.clone().run_until_cancelled_owned(recording));
         let watchers = Watchers::new(node.machine.handle.clone(), published, shutdown);
         Self {
@@ -90,9 +89,7 @@ impl StoreApi {
             drop(self.request(Ask::Version, CATCH_UP_TIMEOUT).await);
             usage = if_full().await;
         }
-        usage
-            .zip(self.info.members.quota.as_ref())
-            .map_or_else(Refusal::overloaded, |(usage, quota)| quota.reject(&usage))
+        usage.zip(self.info.quota.as_ref()).map_or_else(Refusal::overloaded, |(usage, quota)| quota.reject(&usage))
     }
 
     /// Runs `read` on the state, once no large entry is applied only in part.
@@ -105,15 +102,13 @@ impl StoreApi {
 
     /// Returns the refusal of a node whose data the cluster never has. Unlike after a disk's fault, not even a stale read is right.
     pub(in crate::http) fn contradiction(&self) -> Option<Refusal> {
-        let why = self.machine.halted.get().filter(|_| self.info.members.is_contradicted.load(Ordering::Relaxed))?;
+        let why = self.machine.halted.get().filter(|_| self.info.first_contact.is_contradicted())?;
         Some(Refusal::unavailable(why).retry_after(5))
     }
 
     /// Waits after a start, at most for `timeout`, for the leader that can contradict this node.
     pub(in crate::http) async fn check_local_data(&self, timeout: Duration) -> Result<(), Refusal> {
-        if let Some(contact) = self.info.members.first_contact.as_ref().filter(|contact| !contact.is_cancelled()) {
-            drop(tokio::time::timeout(timeout, contact.cancelled()).await);
-        }
+        self.info.first_contact.wait(timeout).await;
         self.contradiction().map_or(Ok(()), Err)
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::Duration;
 
 use netbelt_protocols::node_id::NodeId;
@@ -47,6 +48,8 @@ pub enum Notice {
     Role { role: RoleName, term: Term, leader: Option<NodeId> },
     Joined { cluster: Option<RandomId> },
 }
+
+pub type Notify = Arc<dyn Fn(Notice) + Send + Sync>;
 
 pub fn timing(id: NodeId, heartbeat: Duration, election_timeout: RangeInclusive<Duration>) -> raft::Config {
     let (batch_delay, note_commit) = (BATCH_DELAY, COMMIT_RECORD_DELAY);

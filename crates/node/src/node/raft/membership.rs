@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::config::Notice;
 use super::recovery::voters;
 use crate::http::peering::hello::APPLIES;
-use crate::http::raft::{self, Dialler, Members, Served};
+use crate::http::raft::{self, Endpoint, Members, Served};
 use crate::net::driver::{Handle, Stopped};
 use crate::net::identity::data_dir::{self, STORE_FORMAT};
 use crate::net::identity::random_id::RandomId;
@@ -47,12 +47,12 @@ pub(super) fn on_members_changed(members: &Members, configuration: &Configuratio
 }
 
 /// Maintains a connection to every member.
-pub(super) async fn follow(dialler: Dialler, tasks: Tasks) {
+pub(super) async fn follow(endpoint: Arc<Endpoint>, tasks: Tasks) {
     let keep_up = |to: NodeId, addr: String, outbox: Arc<Outbox>| {
-        let dialler = dialler.clone();
-        tasks.until_end(async move { raft::keep_up(&addr, &dialler, to, &outbox).await })
+        let endpoint = Arc::clone(&endpoint);
+        tasks.until_end(async move { raft::keep_up(&addr, &endpoint, to, &outbox).await })
     };
-    dialler.members.follow(keep_up).await;
+    endpoint.members.follow(keep_up).await;
 }
 
 /// Returns the time by which each running member that can reach `addr` has called it. A call during the loading must be repeated.
@@ -134,15 +134,15 @@ struct Accepted {
 /// Joins a cluster through the node with the address `at`.
 pub(super) struct Joiner {
     pub(super) at: String,
-    pub(super) dialler: Dialler,
+    pub(super) endpoint: Arc<Endpoint>,
     pub(super) program: &'static str,
 }
 
 impl Joiner {
     /// Repeats the request until this node is in the member list and knows a leader. Without a known leader, the list could be outdated.
     pub(super) async fn join<A: Application>(&self, node: Handle<Replicated<A>>) -> Result<Notice, Stopped> {
-        let (id, known) = (self.dialler.id, self.dialler.members.known_peers());
-        if !self.dialler.members.is_empty() {
+        let (id, known) = (self.endpoint.settings.id, self.endpoint.members.known_peers());
+        if !self.endpoint.members.is_empty() {
             tracing::info!("{} has no effect, because {id} already belongs to a cluster", known.names().join);
         }
         let is_member =
@@ -183,11 +183,11 @@ impl Joiner {
     /// Sends one join request, unless this node already knows the members. Logs the outcome. `added` gets the message of a request that
     /// was committed. A further request could only undo a removal.
     async fn attempt(&self, is_receiving: bool, added: &mut Option<String>, progress: &mut ProgressLog) {
-        let (at, id, known) = (&self.at, self.dialler.id, self.dialler.members.known_peers());
+        let (at, id, known) = (&self.at, self.endpoint.settings.id, self.endpoint.members.known_peers());
         if is_receiving && known.cluster().is_some() {
             return; // the data can take minutes, and the member list comes with them
         }
-        if !self.dialler.members.may_join() {
+        if !self.endpoint.members.may_join() {
             known.refused_by(at, None);
             let why = known.refusal().map(|why| format!(": {why}")).unwrap_or_default();
             return progress.report(&format!("{id} waits for the leader of its cluster{why}"), why.is_empty());
@@ -197,12 +197,12 @@ impl Joiner {
         } else if let Some(message) = added {
             return progress.report(message, true);
         }
-        let _joining = self.dialler.members.joining.lock().await;
+        let _joining = self.endpoint.members.joining.lock().await;
         let outcome = self.request().await.map_err(|error| self.explain(error));
         let refusal = outcome.as_ref().err().and_then(|error| error.downcast_ref::<Refused>());
         known.refused_by(at, refusal.map(|refusal| refusal.0.as_str()));
         let failure = outcome.as_ref().err().map(|why| format!("cannot join the cluster of {at}: {why}"));
-        self.dialler.members.join_failure.send_replace(failure);
+        self.endpoint.members.join_failure.send_replace(failure);
         match outcome {
             Ok(Accepted { cluster, addr, is_committed }) => {
                 if let Err(error) = known.set_cluster(cluster) {
@@ -221,21 +221,22 @@ impl Joiner {
 
     /// Replaces a TLS alert about an operator's certificate with its cause.
     fn explain(&self, error: JoinError) -> JoinError {
-        let has_certificates = self.dialler.members.keyring.as_ref().is_some_and(|keys| keys.certified().is_some());
+        let has_certificates = self.endpoint.settings.keyring.as_ref().is_some_and(|keys| keys.certified().is_some());
         x509::rejection_in(&*error).filter(|_| has_certificates).map_or(error, Into::into)
     }
 
     async fn request(&self) -> Result<Accepted, JoinError> {
-        let Dialler { id, place, members } = &self.dialler;
-        let mut client = Client::connect(&self.at, self.program, members.keyring.as_deref()).await?;
+        let Endpoint { settings, members, .. } = &*self.endpoint;
+        let mut client = Client::connect(&self.at, self.program, settings.keyring.as_deref()).await?;
         let (local, remote) = client.ends().ok_or("the connection was closed at once")?;
-        let addr = place.toward(local, remote).map_err(|why| why.message(members.known_peers().names()))?;
-        let mut body = json!({ "id": id.as_str(), "addr": addr, "incarnation": members.known_peers().incarnation() });
-        if let Some(service) = members.service {
+        let addr = settings.place.toward(local, remote).map_err(|why| why.message(members.known_peers().names()))?;
+        let mut body =
+            json!({ "id": settings.id.as_str(), "addr": addr, "incarnation": members.known_peers().incarnation() });
+        if let Some(service) = settings.service {
             body["service"] = service.into();
         }
         let mut headers = vec![(APPLIES, STORE_FORMAT.to_string())];
-        headers.extend(members.token.clone().map(|token| (raft::TOKEN, token)));
+        headers.extend(settings.token.clone().map(|token| (raft::TOKEN, token)));
         // Wait slightly longer than the remote node's own timeout, so that its error response can arrive.
         let (body, timeout) = (Bytes::from(body.to_string()), REQUEST_TIMEOUT + JOIN_PAUSE);
         let answer = client.ask(Method::POST, "/members", body, &headers, timeout).await?;
