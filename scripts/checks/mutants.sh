@@ -77,7 +77,7 @@ row() {
         merge_* | plan_*) unit=netbelt_sync tests=merge:: storms=storms seeds='' ;;
         sync_*) unit=netbelt_sync tests=sync:: storms=storms seeds='' ;;
         refused_after_proposal) unit=netbelt_node tests=http:: storms='' seeds='' ;;
-        watch_*) unit=netbelt_node tests='http::kv::stream:: http::watch:: http::etcd::watch::' storms='' seeds='' ;;
+        watch_*) unit=netbelt_node tests='http::kv::stream:: watch:: http::etcd::watch::' storms='' seeds='' ;;
         txn_* | history_* | compaction_* | lease_* | lock_* | follower_answers_* | commit_not_announced* | lost_write_*)
             unit=netbelt_protocols tests='kv::lock:: kv::tests::requests:: replicated::' storms=protocols seeds=simulation::store::
             ;;

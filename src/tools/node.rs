@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use netbelt_node::net::identity::data_dir::Fresh;
+use netbelt_node::identity::data_dir::Fresh;
 use netbelt_node::node::{Error, SettingNames, Site};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -13,7 +13,7 @@ use super::{bind_failure, resolve};
 use crate::command::{Failure, Kind, OrFail, args, origin, ready};
 use crate::node_id::NodeId;
 use netbelt_base::tcp;
-use netbelt_node::net::identity::data_dir::DataDirError;
+use netbelt_node::identity::data_dir::DataDirError;
 
 /// The options that determine a node's listen address.
 pub(super) struct Listen<'a> {

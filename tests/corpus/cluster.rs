@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
 use crc32c::{crc32c, crc32c_append};
 use netbelt_client::tls::{Key, Keyring};
-use netbelt_node::net::disk::Log;
+use netbelt_node::disk::Log;
 use netbelt_protocols::kv::backup::{BackupError, Header, Part, Reader, Writer};
 use netbelt_protocols::kv::entry::Entry;
 use netbelt_protocols::kv::request::Request;

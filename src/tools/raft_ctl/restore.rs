@@ -15,7 +15,7 @@ use netbelt_base::threads;
 use netbelt_client::Client;
 use netbelt_node::admin::backup::{Backup, Contents, RestoreError};
 use netbelt_node::admin::restore::{self, Restored};
-use netbelt_node::net::identity::random_id::RandomId;
+use netbelt_node::identity::random_id::RandomId;
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "The restore is atomic. raft-node restore creates a new cluster instead.\n\n\

@@ -22,8 +22,8 @@ use crate::tools::node::{data_dir_failure, node_failure};
 use crate::tools::{client, entropy};
 use netbelt_client::tls::Keyring;
 use netbelt_client::{Client, Error};
-use netbelt_node::net::identity::data_dir::Remains;
-use netbelt_node::net::identity::random_id::{MemberAddr, RandomId};
+use netbelt_node::identity::data_dir::Remains;
+use netbelt_node::identity::random_id::{MemberAddr, RandomId};
 
 /// Timeout of the status request to each of the other members.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use netbelt_node::net::identity::data_dir::{self, LayoutError};
+use netbelt_node::identity::data_dir::{self, LayoutError};
 
 use crate::command::{Failure, Kind};
 use crate::tools::node::node_failure;

@@ -6,9 +6,9 @@ use std::sync::mpsc;
 use std::thread;
 
 use netbelt_base::threads;
-use netbelt_node::net::disk;
-use netbelt_node::net::identity::data_dir::{Fresh, Named, Origin};
-use netbelt_node::net::identity::random_id::{MemberAddr, RandomId};
+use netbelt_node::disk;
+use netbelt_node::identity::data_dir::{Fresh, Named, Origin};
+use netbelt_node::identity::random_id::{MemberAddr, RandomId};
 use netbelt_node::node::Error;
 use netbelt_node::node::raft::{self, restored};
 use serde_json::json;

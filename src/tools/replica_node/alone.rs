@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use netbelt_client::Client;
 use netbelt_client::tls::Keyring;
-use netbelt_node::net::identity::data_dir::Remains;
+use netbelt_node::identity::data_dir::Remains;
 
 use super::args::{Args, NAME};
 use crate::command::Failure;

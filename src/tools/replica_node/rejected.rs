@@ -10,7 +10,7 @@ use super::args::NAME;
 use crate::command::{Failure, OrFail, Output, escape};
 use crate::tools::node::data_dir_failure;
 use netbelt_node::http::replica::rejected::RejectedFiles;
-use netbelt_node::net::identity::data_dir;
+use netbelt_node::identity::data_dir;
 
 /// Print the writes that a node rolled back because its leader did not have them
 #[derive(Clone, Debug, clap::Args)]

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::disk::Reserve;
 use super::driver::Stopped;
+use crate::disk::Reserve;
 
 /// How often a node recomputes the disk space to reserve for a snapshot. Between two checks, the log grows by less than one segment. The
 /// snapshot after many deletes comes a second later, and shrinks the reserve.

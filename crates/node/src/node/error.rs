@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 use netbelt_protocols::node_id::InvalidNodeId;
 
-use crate::net::disk;
-use crate::net::identity::data_dir::DataDirError;
-use crate::net::identity::known_peers::PeerRejected;
+use crate::disk;
+use crate::identity::data_dir::DataDirError;
+use crate::identity::known_peers::PeerRejected;
 use netbelt_base::bind::BindError;
 use netbelt_client::tls::KeyFileError;
 

@@ -15,7 +15,7 @@ use super::site::Site;
 use crate::http::monitoring::loading;
 use crate::http::reply::Reply;
 use crate::http::server::{self, AsyncHandler, Port};
-use crate::http::upgrade;
+use crate::peering::upgrade;
 use netbelt_base::threads;
 
 /// Connections wait this long for the node itself, so that a small directory causes no error responses.

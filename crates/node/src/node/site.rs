@@ -13,19 +13,20 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::error::{Error, entropy};
-use crate::http::roster::{Roster, RosterProtocol, Settings};
+use crate::disk;
 use crate::http::server::{self, AsyncHandler, Credentials, Port};
+use crate::identity::boot_history::BootHistory;
+use crate::identity::data_dir::{Claim, DataDir};
+use crate::identity::known_peers::KnownPeers;
+use crate::identity::random_id::RandomId;
 use crate::net::driver::Driver;
-use crate::net::identity::boot_history::BootHistory;
-use crate::net::identity::data_dir::{Claim, DataDir};
-use crate::net::identity::known_peers::KnownPeers;
-use crate::net::identity::random_id::RandomId;
 use crate::net::links::Links;
+use crate::net::node;
 use crate::net::setting_names::SettingNames;
 use crate::net::transport::Transport;
 use crate::net::writer::Journal;
 use crate::net::x509::Certificates;
-use crate::net::{disk, node};
+use crate::peering::roster::{Roster, RosterProtocol, Settings};
 use netbelt_client::tls::Keyring;
 
 /// A node that runs while it is polled, until it has shut down.

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use netbelt_protocols::wire::Wire;
 
 use super::error::{Error, entropy};
-use crate::net::disk::{self, Log, Options, Reserve};
-use crate::net::identity::data_dir::DataDir;
-use crate::net::identity::files::IDENTITY;
-use crate::net::identity::known_peers::KnownPeers;
+use crate::disk::{self, Log, Options, Reserve};
+use crate::identity::data_dir::DataDir;
+use crate::identity::files::IDENTITY;
+use crate::identity::known_peers::KnownPeers;
 use crate::net::writer::{DiskMetrics, RecordKind, Writer};
 
 pub(super) fn open_log(dir: &Path) -> Result<disk::Recovery, Error> {

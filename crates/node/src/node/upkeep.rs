@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use netbelt_protocols::protocol::Protocol;
 
-use crate::http::limits::quota::Quota;
-use crate::http::limits::usage::Usage;
-use crate::net::budget::Budget;
+use crate::limits::budget::Budget;
+use crate::limits::quota::Quota;
+use crate::limits::system_memory;
+use crate::limits::usage::Usage;
 use crate::net::driver::{Handle, Stopped};
-use crate::net::system_memory;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Less than this is not worth a snapshot, or a walk through the heap.

@@ -7,9 +7,9 @@ use netbelt_protocols::protocol::Protocol;
 use tokio::time::Instant;
 
 use super::error::Error;
-use crate::http::roster::{Roster, RosterProtocol};
+use crate::identity::known_peers::KnownPeers;
 use crate::net::driver::{Handle, Stopped};
-use crate::net::identity::known_peers::KnownPeers;
+use crate::peering::roster::{Roster, RosterProtocol};
 use netbelt_base::address::{LOOK_UP_TIMEOUT, look_up_ahead};
 
 /// How often a node logs why it is still waiting to join. A shorter interval would flood the log.

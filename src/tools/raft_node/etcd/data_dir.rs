@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use netbelt_node::net::identity::data_dir::awaits_members;
+use netbelt_node::identity::data_dir::awaits_members;
 
 use super::members::Members;
 use super::settings::{BITNAMI_DATA, Settings};

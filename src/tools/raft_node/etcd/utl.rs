@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand, ValueEnum};
 use netbelt_base::threads;
-use netbelt_node::net::identity::data_dir::Named;
+use netbelt_node::identity::data_dir::Named;
 use serde_json::json;
 
 use super::export;

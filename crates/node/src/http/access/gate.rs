@@ -11,10 +11,10 @@ use hyper::http::uri::Authority;
 use hyper::{Method, Request, StatusCode, Version};
 
 use super::refusal_log;
-use crate::http::etcd::status::{Code, Status, is_grpc};
+use crate::http::grpc::status::{Code, Status, is_grpc};
 use crate::http::monitoring::{probe, welcome};
 use crate::http::reply::{Reply, error};
-use crate::http::upgrade;
+use crate::peering::upgrade;
 use netbelt_client::http::NEEDS_KEY;
 use netbelt_client::tls::{Access, Keyring, TrustedKey, key_list};
 use netbelt_protocols::node_id::NodeId;

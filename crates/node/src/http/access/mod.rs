@@ -7,6 +7,6 @@
 
 pub(super) mod gate;
 pub(super) mod origin;
-pub(super) mod port;
+pub(crate) mod port;
 pub(super) mod refusal_log;
 pub(super) mod tether;

@@ -8,17 +8,17 @@
 //! therefore accepts only IP addresses and its own names in `Host`. On other interfaces, which a container's published port
 //! reaches, it checks the name for a browser without TLS. Programs and probes may use any name there.
 //!
-//! Peer connections skip these checks. [`crate::http::upgrade`] handles them.
+//! Peer connections skip these checks. [`crate::peering::upgrade`] handles them.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use hyper::header::{ACCEPT_LANGUAGE, HOST, HeaderName, HeaderValue, ORIGIN, TE};
 use hyper::{Request, StatusCode, Version};
 
-use crate::http::etcd::status::is_grpc;
+use crate::http::grpc::status::is_grpc;
 use crate::http::monitoring::probe;
 use crate::http::reply::Refusal;
-use crate::http::upgrade::{self, PeerProtocol};
+use crate::peering::upgrade::{self, PeerProtocol};
 
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");

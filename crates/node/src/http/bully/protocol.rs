@@ -1,7 +1,7 @@
 //! The protocol between `bully-elect` nodes, and the conversion between their numeric ids and their names.
 
-use crate::http::roster::RosterProtocol;
-use crate::http::upgrade::PeerProtocol;
+use crate::peering::roster::RosterProtocol;
+use crate::peering::upgrade::PeerProtocol;
 use netbelt_protocols::bully::Id;
 use netbelt_protocols::node_id::NodeId;
 

@@ -1,7 +1,7 @@
 //! Serves an HTTP/2 connection, and adds gRPC's trailers to its responses.
 //!
 //! hyper's own limits on streams, resets and small frames break ordinary gRPC clients. They are
-//! raised here. Instead, each stream counts against the memory of the node ([`crate::http::limits::share`]), and [`super::paced`] limits the reading.
+//! raised here. Instead, each stream counts against the memory of the node ([`crate::http::connection::share`]), and [`super::paced`] limits the reading.
 
 use std::convert::Infallible;
 use std::future::poll_fn;
@@ -27,13 +27,13 @@ use super::accept::ServerStream;
 use super::hangup::StreamSlot;
 use super::inline::{Alarm, Inline};
 use super::paced::Paced;
+use super::share::{CONNECTION_WINDOW, Charge, GUARANTEED, Kind, Pools, STREAM_WINDOW, Share};
 use crate::http::access::gate::{Stranger, is_etcd_path};
 use crate::http::access::refusal_log;
-use crate::http::etcd::meter;
-use crate::http::etcd::status::{Ending, GRPC_STATUS, Status, is_grpc};
+use crate::http::exchange::memory::LARGE_ANSWER;
 use crate::http::exchange::request::{MAX_HEADER_BYTES, header};
-use crate::http::limits::memory::LARGE_ANSWER;
-use crate::http::limits::share::{CONNECTION_WINDOW, Charge, GUARANTEED, Kind, Pools, STREAM_WINDOW, Share};
+use crate::http::grpc::meter;
+use crate::http::grpc::status::{Ending, GRPC_STATUS, Status, is_grpc};
 use crate::http::reply::{Body, BoxedReply, BrokenOff, Refusal, Reply};
 
 /// Maximum number of open streams per connection.

@@ -4,6 +4,7 @@
 //! - `accept`: starts TLS on incoming connections.
 //! - `handshakes`: computes TLS handshakes on a thread of their own.
 //! - `http2`, `paced`: serve HTTP/2, and limit the time that one connection takes.
+//! - `share`: limits the memory of HTTP/2 streams.
 //! - `inline`: saves the task of a stream.
 //! - `authority`: admits gRPC clients that name several hosts.
 //! - `hangup`: detects when the client of a stream disconnects.
@@ -16,3 +17,4 @@ mod http2;
 mod inline;
 mod paced;
 pub mod server;
+pub(super) mod share;

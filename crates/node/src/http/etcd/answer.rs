@@ -6,13 +6,13 @@ use bytes::{Bytes, BytesMut};
 
 use super::context::Context;
 use super::framing::{Encoding, PREFIX_BYTES};
-use super::meter::SENT;
 use super::pieces::{self, PIECE_BYTES, Pieces};
 use super::range::Rest;
-use super::status::{Code, Ending, Status};
 use super::streams::put_frame;
 use super::wire::{Element, Message, Table, fields};
-use crate::http::limits::share::{Charge, Kind};
+use crate::http::connection::share::{Charge, Kind};
+use crate::http::grpc::meter::SENT;
+use crate::http::grpc::status::{Code, Ending, Status};
 use crate::http::reply::{self, Body, Reply};
 
 /// A response up to this size counts as a part of its stream.

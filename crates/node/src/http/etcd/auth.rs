@@ -2,8 +2,8 @@
 
 use super::context::{Context, invalid};
 use super::messages::{AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty};
-use super::status::{Code, Status};
 use crate::http::access::refusal_log;
+use crate::http::grpc::status::{Code, Status};
 use netbelt_client::tls::Keyring;
 
 /// Returns the keys that apply to clients.

@@ -15,9 +15,9 @@ use tokio::time::{Instant, sleep};
 
 use super::messages::ResponseHeader;
 use super::shared::Etcd;
-use super::status::{Code, Status};
 use crate::http::access::gate::Stranger;
-use crate::http::limits::share::{self, Charge, Share};
+use crate::http::connection::share::{self, Charge, Share};
+use crate::http::grpc::status::{Code, Status};
 use crate::http::raft::Call as StoreCall;
 use crate::http::raft::outage::{Kind, Outage};
 use crate::http::reply::Refusal;

@@ -8,7 +8,7 @@ use netbelt_protocols::defaults::MAX_KEY_BYTES;
 use netbelt_protocols::kv::Changes;
 use netbelt_protocols::kv::txn::Span;
 
-use super::status::Status;
+use crate::http::grpc::status::Status;
 use crate::http::raft::StoreApi;
 
 const MAX_COUNTS: usize = 64;

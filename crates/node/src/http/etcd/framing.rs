@@ -5,8 +5,8 @@ use std::io::Read;
 use bytes::{Buf, Bytes};
 use flate2::bufread::MultiGzDecoder;
 
-use super::status::{Code, GRPC, Status};
 use crate::http::exchange::json_scan::{JsonScan, MAX_JSON_VALUES};
+use crate::http::grpc::status::{Code, GRPC, Status};
 
 /// A flag for compression, and the length in four bytes.
 pub(super) const PREFIX_BYTES: usize = 5;

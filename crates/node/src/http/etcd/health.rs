@@ -7,7 +7,7 @@ use hyper::Uri;
 use super::call::{Receiver, Sender};
 use super::context::{Context, invalid};
 use super::messages::{HealthRequest, HealthResponse, ServingStatus};
-use super::status::{Code, Status};
+use crate::http::grpc::status::{Code, Status};
 use crate::http::monitoring::checks::Faults;
 use crate::http::raft::StoreApi;
 use crate::http::raft::outage::Kind;

@@ -12,8 +12,8 @@ use super::messages::{
     CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, Done, KeyValue, LeaseTimeToLiveRequest, PutRequest,
     PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
-use super::status::{Code, Status};
 use super::{lease, operations, range, scan};
+use crate::http::grpc::status::{Code, Status};
 
 // The two most frequent methods drop their requests before they wait, which an `async fn` would keep twice.
 

@@ -13,7 +13,7 @@ use super::messages::{
     Done, Empty, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesResponse, LeaseResponse, LeaseRevokeRequest,
     LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
-use super::status::{Code, Status};
+use crate::http::grpc::status::{Code, Status};
 
 /// etcd raises a shorter time to this one, with its default election timeout.
 const MIN_TTL_SECONDS: i64 = 2;

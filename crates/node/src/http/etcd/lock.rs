@@ -20,8 +20,8 @@ use super::messages::{
     CampaignRequest, CampaignResponse, Done, KeyValue, LeaderKey, LeaderRequest, LeaderResponse, LeaseGrantRequest,
     LockRequest, LockResponse, ProclaimRequest, ResignRequest, UnlockRequest,
 };
-use super::status::{Code, Status};
 use super::{lease, operations};
+use crate::http::grpc::status::{Code, Status};
 use crate::http::raft::locks::{Acquired, acquire, contenders, stop_waiting, too_many_waiters};
 use crate::http::raft::outage::Kind;
 use crate::http::reply::Refusal;

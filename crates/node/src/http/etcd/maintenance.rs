@@ -20,8 +20,8 @@ use super::messages::{
 use super::operations;
 use super::scan::{Visitor, scan};
 use super::shared::{member_id, member_with};
-use super::status::{Code, Status};
 use super::wire::Message;
+use crate::http::grpc::status::{Code, Status};
 use crate::http::monitoring::monitor::Monitored;
 use crate::http::raft::outage::Kind;
 use crate::http::raft::{administer, backup};

@@ -15,13 +15,14 @@ use prometheus_client::registry::Registry;
 use rustix::time::{ClockId, clock_gettime};
 
 use super::maintenance::ETCD_VERSION;
+use super::routes;
 use super::shared::member_id;
-use super::{meter, routes};
+use crate::http::grpc::meter;
 use crate::http::monitoring::metrics::gauge;
 use crate::http::monitoring::monitor::{Monitored, OPEN_METRICS};
 use crate::http::raft::{NodeInfo, StoreApi, usage};
 use crate::http::reply::{Refusal, Reply, of_type};
-use crate::net::system_memory;
+use crate::limits::system_memory;
 
 pub(in crate::http) async fn scrape(node: &StoreApi) -> Result<Reply, Refusal> {
     let (info, is_halted) = (node.info.clone(), node.machine.halted.get().is_some());

@@ -1,10 +1,10 @@
 //! etcd's v3 API over the keys of a Raft node, as gRPC and as etcd's JSON gateway. A revision of etcd is our version + 1.
 //!
 //! - `varint`, `wire`, `messages`: the messages, in protobuf and in JSON.
-//! - `framing`, `streams`, `status`, `call`, `answer`, `pieces`: carry the messages of one call.
+//! - `framing`, `streams`, `call`, `answer`, `pieces`: carry the messages of one call.
 //! - `shared`, `context`, `convert`: connect a call to the store.
 //! - `kv` with `operations`, `range`, `counts` and `scan`, `watch`, `lease`, `lock`, `cluster`, `auth`, `maintenance`: the services.
-//! - `health`, `metrics` with `meter`: etcd's probes and metrics.
+//! - `health`, `metrics`: etcd's probes and metrics.
 //! - `routes`: the table of methods.
 //! - `fuzzing`: passes arbitrary bytes to the decoders.
 
@@ -23,7 +23,6 @@ mod lease;
 mod lock;
 pub(super) mod maintenance;
 pub(crate) mod messages;
-pub(super) mod meter;
 mod metrics;
 mod operations;
 mod pieces;
@@ -31,7 +30,6 @@ mod range;
 mod routes;
 mod scan;
 mod shared;
-pub(super) mod status;
 mod streams;
 mod varint;
 mod watch;

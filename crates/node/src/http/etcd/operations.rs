@@ -11,7 +11,7 @@ use super::messages::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, SortOrder,
     SortTarget, TxnRequest,
 };
-use super::status::Status;
+use crate::http::grpc::status::Status;
 
 pub(super) fn key(key: &Bytes) -> Result<Bytes, Status> {
     if key.is_empty() { Err(invalid("etcdserver: key is not provided")) } else { Ok(key.clone()) }

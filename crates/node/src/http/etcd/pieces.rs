@@ -10,13 +10,13 @@ use netbelt_protocols::defaults::CLIENT_STALL;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::framing::Encoding;
-use super::meter::SENT;
 use super::range::Rest;
-use super::status::{Code, Status};
 use super::streams::Part;
 use super::varint::{self, WireType};
 use super::wire::{Element, Field, Table, fields, put_table_json};
-use crate::http::limits::share::{Charge, Share};
+use crate::http::connection::share::{Charge, Share};
+use crate::http::grpc::meter::SENT;
+use crate::http::grpc::status::{Code, Status};
 use crate::http::reply::BrokenOff;
 
 /// A piece is sent when it has this size.
@@ -212,7 +212,7 @@ mod tests {
     use super::super::streams::frame;
     use super::super::wire::Message;
     use super::*;
-    use crate::http::limits::share::Kind;
+    use crate::http::connection::share::Kind;
 
     #[tokio::test]
     async fn small_pieces_add_up_to_the_whole_encoding() {

@@ -17,9 +17,9 @@ use super::counts::Count;
 use super::messages::{KeyValue, RangeResponse};
 use super::scan::{SLICE_COST, Visitor, hold, overtaken, scan, scan_at, slice};
 use super::shared::Etcd;
-use super::status::Status;
 use super::wire::value_size;
-use crate::http::limits::share::{Charge, Kind};
+use crate::http::connection::share::{Charge, Kind};
+use crate::http::grpc::status::Status;
 
 /// A batch ends when its records take this much memory.
 const BATCH_BYTES: usize = 256 << 10;

@@ -11,13 +11,13 @@ use super::answer::Answer;
 use super::call::{Call, Receiver, Sender, Unary};
 use super::context::Context;
 use super::maintenance::ETCD_VERSION;
-use super::meter::{self, Calls};
 use super::shared::Etcd;
-use super::status::{Code, Status};
 use super::wire::Message;
 use super::{auth, cluster, health, kv, lease, lock, maintenance, streams, watch};
 use crate::http::access::gate;
-use crate::http::limits::share::Share;
+use crate::http::connection::share::Share;
+use crate::http::grpc::meter::{self, Calls};
+use crate::http::grpc::status::{Code, Status};
 use crate::http::reply::{self, BoxedReply, Reply};
 
 #[derive(Clone, Copy)]

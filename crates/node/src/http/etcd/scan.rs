@@ -10,7 +10,7 @@ use netbelt_protocols::kv::txn::{Get, Op, Span};
 
 use super::context::{Context, results_lost};
 use super::shared::Etcd;
-use super::status::{Code, Status};
+use crate::http::grpc::status::{Code, Status};
 
 /// The first slice is an ordinary request, which chooses the version. Its records are copied, so it is small.
 const FIRST_KEYS: u64 = 128;

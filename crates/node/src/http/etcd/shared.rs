@@ -11,8 +11,8 @@ use tokio::sync::Semaphore;
 
 use super::counts::Counts;
 use super::messages::ResponseHeader;
-use super::status::Status;
 use super::watch::dispatcher::Dispatcher;
+use crate::http::grpc::status::Status;
 use crate::http::raft::StoreApi;
 use crate::http::raft::outage::Kind;
 

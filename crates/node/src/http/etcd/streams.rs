@@ -13,13 +13,13 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::framing::{Encoding, PREFIX_BYTES, Splitter};
-use super::meter::{self, Meter, RECEIVED, SENT};
-use super::status::{Code, Ending, Status};
 use super::wire::Message;
 use crate::http::connection::hangup::Vigil;
-use crate::http::limits::memory::{BODY_TIMEOUT, body_deadline};
-use crate::http::limits::share::STREAM_WINDOW;
-use crate::http::limits::share::{Charge, Kind, ROOM_PAUSE, Share};
+use crate::http::connection::share::STREAM_WINDOW;
+use crate::http::connection::share::{Charge, Kind, ROOM_PAUSE, Share};
+use crate::http::exchange::memory::{BODY_TIMEOUT, body_deadline};
+use crate::http::grpc::meter::{self, Meter, RECEIVED, SENT};
+use crate::http::grpc::status::{Code, Ending, Status};
 use crate::http::reply::BrokenOff;
 
 /// Maximum number of requests on a stream that the service has not taken yet.

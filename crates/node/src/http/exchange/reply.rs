@@ -13,7 +13,7 @@ use hyper::{Response, StatusCode};
 use serde::Serialize;
 use tokio::sync::mpsc;
 
-use crate::net::budget::Budget;
+use crate::limits::budget::Budget;
 use crate::net::driver::Stopped;
 
 const MAX_ERROR_BYTES: usize = 2000;

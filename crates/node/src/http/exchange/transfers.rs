@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use super::reply::{Body, BrokenOff, Refusal, Reply, of_type};
 use super::request::Parameters;
-use crate::net::budget::Budget;
+use crate::limits::budget::Budget;
 use netbelt_client::http::{RESUME_TIME, TRANSFER};
 use netbelt_protocols::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
 

@@ -6,7 +6,7 @@ use hyper::header::{ETAG, HeaderValue};
 use serde::Serialize;
 
 use super::binary::Named;
-use crate::http::limits::memory::Memory;
+use crate::http::exchange::memory::Memory;
 use crate::http::reply::{Refusal, Reply, json, of_type};
 use netbelt_protocols::kv::command::{Outcome, Versioned};
 use netbelt_protocols::kv::leases::LeaseId;

@@ -1,4 +1,4 @@
-//! A stream of server-sent events on the engine in `http::watch`. It has one watcher, which gets a page only after its connection has
+//! A stream of server-sent events on the engine in `watch`. It has one watcher, which gets a page only after its connection has
 //! taken the previous one.
 
 use std::mem;
@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::pages::{Cursor, Filter, Pages, Versions};
 use crate::http::exchange::events::{self, WATCH_KEEP_ALIVE};
 use crate::http::reply::BrokenOff;
-use crate::http::watch::{CatchUp, Hub, Next, ROUND_WORK, Registry, Served, Stream, Turn};
+use crate::watch::{CatchUp, Hub, Next, ROUND_WORK, Registry, Served, Stream, Turn};
 use netbelt_protocols::defaults::CLIENT_STALL;
 use netbelt_protocols::kv::Gone;
 use netbelt_protocols::kv::txn::Span;

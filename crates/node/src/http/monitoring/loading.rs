@@ -6,9 +6,9 @@ use serde_json::json;
 use super::checks::Faults;
 use super::probe;
 use crate::http::access::gate;
-use crate::http::etcd::status::{Code, Status};
+use crate::http::grpc::status::{Code, Status};
 use crate::http::reply::{self, Refusal, Reply};
-use crate::http::upgrade;
+use crate::peering::upgrade;
 use netbelt_client::documents::HEALTHY;
 
 const LOADING: &str = "this node is loading its data directory";

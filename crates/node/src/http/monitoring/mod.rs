@@ -6,11 +6,11 @@
 //! - `welcome`, `openapi`: describe a node to people and to programs.
 //! - [`page`]: serves one HTML page with a feed.
 
-pub(super) mod checks;
+pub(crate) mod checks;
 pub mod feed;
 mod leadership;
 pub(crate) mod loading;
-pub(super) mod metrics;
+pub(crate) mod metrics;
 pub(super) mod monitor;
 pub(super) mod openapi;
 pub mod page;

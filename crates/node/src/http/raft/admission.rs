@@ -8,16 +8,16 @@ use hyper::{Request, StatusCode};
 use netbelt_protocols::node_id::NodeId;
 use tokio::time::timeout;
 
-use super::copies;
-use super::endpoint::QUESTION;
-use super::figures::Served;
 use super::node::RaftApi;
-use super::peers::FORWARDED;
 use super::status::NodeInfo;
-use crate::http::peering::hello::{ClientAddrs, hello_in, introduce};
-use crate::http::peering::peers;
 use crate::http::reply::{Refusal, Reply, json};
-use crate::http::upgrade::{self, parse_header};
+use crate::membership::copies;
+use crate::membership::endpoint::QUESTION;
+use crate::membership::peers::FORWARDED;
+use crate::peering::hello::{ClientAddrs, hello_in, introduce};
+use crate::peering::peers;
+use crate::peering::upgrade::{self, parse_header};
+use crate::store::figures::Served;
 
 /// How long a step may hold a dial. This is half of the dialler's timeout.
 const PATIENCE: Duration = Duration::from_secs(1);

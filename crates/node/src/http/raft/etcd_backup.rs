@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 use super::store::StoreApi;
 use crate::admin::etcd_file::lay_out;
 use crate::http::exchange::transfers::{PART_BYTES, Part};
-use crate::net::budget::Budget;
+use crate::limits::budget::Budget;
 use netbelt_base::threads;
 use netbelt_protocols::kv::backup::Header;
 use netbelt_protocols::kv::record::Item;

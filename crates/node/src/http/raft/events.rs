@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::members_table::Members;
 use crate::http::feed::Feed;
+use crate::membership::Members;
 use crate::net::driver::Handle;
 use netbelt_client::documents::{Name, NodeEvent, RoleEvent};
 use netbelt_protocols::node_id::NodeId;

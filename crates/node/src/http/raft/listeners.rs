@@ -6,9 +6,9 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::answers::RequestResult;
-use super::tally::Tally;
 use crate::http::exchange::pending::PendingRequests;
 use crate::http::feed::Feed;
+use crate::store::tally::Tally;
 use netbelt_protocols::raft::RoleName;
 use netbelt_protocols::replicated::Event;
 

@@ -18,15 +18,15 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
 use super::answers::Accepted;
-use super::lock_queues::OpenQueue;
 use super::outage::Kind;
 use super::store::{Call, StoreApi};
 use crate::http::exchange::request::{Parameters, from_json_like, percent_bytes};
 use crate::http::kv::binary;
 use crate::http::kv::keys::lease_id;
 use crate::http::reply::{self, Refusal};
-use crate::net::budget::Budget;
+use crate::limits::budget::Budget;
 use crate::net::driver::Stopped;
+use crate::store::lock_queues::OpenQueue;
 use netbelt_base::helpers::or_never;
 use netbelt_client::binary::with_bytes;
 use netbelt_protocols::defaults::{MAX_LIST_LIMIT, REQUEST_TIMEOUT};

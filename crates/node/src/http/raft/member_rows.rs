@@ -1,11 +1,11 @@
 //! Builds the member list for `/status` and `/members`.
 
-use super::figures::Served;
-use super::members_table::Members;
 use crate::http::monitoring::monitor::fractional_ms;
-use crate::http::upgrade::Version;
-use crate::net::identity::data_dir::FORMAT;
-use crate::net::identity::random_id::MemberAddr;
+use crate::identity::data_dir::FORMAT;
+use crate::identity::random_id::MemberAddr;
+use crate::membership::Members;
+use crate::peering::upgrade::Version;
+use crate::store::figures::Served;
 use netbelt_client::documents::{RaftMember, Transfer};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft;

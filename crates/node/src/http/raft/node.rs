@@ -7,19 +7,19 @@ use futures_util::TryFutureExt;
 use hyper::Request;
 
 use super::answers::RequestResult;
-use super::endpoint::Endpoint;
 use super::events;
 use super::listeners::Listeners;
 use super::status::NodeInfo;
-use super::tally::Tally;
 use crate::http::access::origin;
+use crate::http::exchange::memory::Memory;
 use crate::http::exchange::request::Parameters;
 use crate::http::feed::Feed;
-use crate::http::limits::memory::Memory;
 use crate::http::machine::{Halted, Machine, SideEffect};
-use crate::http::peering::peers::Streams;
 use crate::http::reply::Refusal;
+use crate::membership::Endpoint;
 use crate::net::driver::{Handle, Stopped};
+use crate::peering::peers::Streams;
+use crate::store::tally::Tally;
 use netbelt_protocols::defaults::REQUEST_TIMEOUT;
 use netbelt_protocols::raft::RoleName;
 use netbelt_protocols::replicated::{

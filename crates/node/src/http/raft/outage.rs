@@ -14,8 +14,8 @@ use tokio::sync::Notify;
 
 use super::node::RaftApi;
 use super::status::NodeInfo;
+use crate::http::connection::share::Pools;
 use crate::http::kv::watchers::Watchers;
-use crate::http::limits::share::Pools;
 use crate::http::reply::Refusal;
 use crate::net::driver::Stopped;
 

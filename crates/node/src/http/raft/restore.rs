@@ -12,9 +12,9 @@ use serde_json::json;
 use super::answers::Accepted;
 use super::store::{Call, StoreApi};
 use super::switch;
+use crate::disk::room::DiskRoom;
 use crate::http::exchange::request::Parameters;
 use crate::http::reply::{self, Refusal, Reply};
-use crate::net::disk_room::DiskRoom;
 
 pub(super) async fn room(node: &StoreApi) -> Result<Reply, Refusal> {
     let info = node.info.clone();

@@ -14,19 +14,20 @@ use netbelt_protocols::replicated::{Answer, Application, Ask, RequestError};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
-use super::cost::{MAX_SCANNED_KEYS, collect_scans, has_too_many_keys, is_wide};
 use super::listeners::Listeners;
-use super::lock_queues::LockQueues;
 use super::node::{RaftApi, is_stale};
 use super::outage::{Kind, Outage, Outages};
-use super::{history, switch};
+use super::switch;
 use crate::http::exchange::request::Parameters;
 use crate::http::exchange::transfers::Transfers;
 use crate::http::kv::items::session_refusal;
 use crate::http::kv::keys::session_of;
 use crate::http::kv::watchers::Watchers;
 use crate::http::reply::Refusal;
-use crate::net::budget::Budget;
+use crate::limits::budget::Budget;
+use crate::store::cost::{MAX_SCANNED_KEYS, collect_scans, has_too_many_keys, is_wide};
+use crate::store::history;
+use crate::store::lock_queues::LockQueues;
 
 /// How long the response to a rejected write can wait for the exact reason.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);

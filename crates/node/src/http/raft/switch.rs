@@ -8,8 +8,8 @@ use hyper::StatusCode;
 
 use super::node::RaftApi;
 use crate::http::reply::Refusal;
+use crate::identity::data_dir::STORE_FORMAT;
 use crate::net::driver::Stopped;
-use crate::net::identity::data_dir::STORE_FORMAT;
 use netbelt_protocols::defaults::{JOIN_PAUSE, REQUEST_TIMEOUT};
 use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::kv::{KeyValue, StoreNode};

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use super::status::NodeInfo;
 use super::subscribers::{RequestResult, Subscribers};
+use crate::http::exchange::memory::Memory;
 use crate::http::exchange::transfers::Transfers;
-use crate::http::limits::memory::Memory;
 use crate::http::machine::{Machine, SideEffect};
-use crate::http::peering::peers::Streams;
 use crate::http::reply::Refusal;
+use crate::peering::peers::Streams;
 use netbelt_protocols::kv::EncodedRequest;
 use netbelt_protocols::replica::{Answer, Ask, Command, Replica, RequestError, RequestId};
 

@@ -17,14 +17,14 @@ use super::error::{Error, entropy};
 use super::reach::warn_if_unreachable;
 use super::site::{Node, Site};
 use super::waiting::{wait_until_admitted, warn_once};
+use crate::disk;
 use crate::http::bully::{Api, BullyProtocol, NodeInfo, Publisher, name_of, publish_warnings, timeout_warning};
 use crate::http::feed::Feed;
-use crate::http::roster::Settings;
 use crate::net::advertise::ServerAddress;
-use crate::net::disk;
 use crate::net::driver::{Driver, Handle};
 use crate::net::fault_injection::FaultyTransport;
 use crate::net::links::Links;
+use crate::peering::roster::Settings;
 
 /// Returns the node, its machine, and the origin of the machine's time. `on_stop` runs at the start of the shutdown.
 /// `on_event` also gets the term before the event.

@@ -7,8 +7,8 @@ use netbelt_protocols::bully::{Bully, Id, Promise, Term, keeps_majority};
 
 use super::config::Config;
 use crate::http::bully::PROTOCOL;
-use crate::net::identity::data_dir::DataDir;
-use crate::net::identity::known_peers::{KnownPeers, Membership};
+use crate::identity::data_dir::DataDir;
+use crate::identity::known_peers::{KnownPeers, Membership};
 use crate::net::writer::{self, DiskMetrics, RecordKind, Writer};
 use crate::node::error::Error;
 use crate::node::site::Site;

@@ -8,9 +8,9 @@ use std::time::Duration;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{self, RoleName, Term};
 
+use crate::identity::random_id::RandomId;
+use crate::limits::budget::Budget;
 use crate::net::advertise::ServerAddress;
-use crate::net::budget::Budget;
-use crate::net::identity::random_id::RandomId;
 
 /// How long a leader collects new writes into one batch while earlier writes are in flight. A batch needs only one disk write and one
 /// response per follower. This delay is longer than a commit takes in a fast local cluster. With distant followers, it is negligible.

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::http::raft::FirstContact;
 use crate::net::driver::Handle;
 use crate::node::site::Tasks;
+use crate::store::first_contact::FirstContact;
 use netbelt_protocols::raft::{Contradiction, Index};
 use netbelt_protocols::replicated::{Application, Replicated};
 

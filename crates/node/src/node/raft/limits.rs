@@ -7,15 +7,16 @@ use netbelt_protocols::memory::Limits;
 use netbelt_protocols::replicated::Replicated;
 
 use super::config::Config;
-use crate::http::limits::quota::Quota;
-use crate::http::limits::usage::Usage;
-use crate::http::raft::{NodeInfo, RaftApi, Served, usage};
-use crate::net::budget::Budget;
-use crate::net::disk::{self, Log};
+use crate::disk::{self, Log};
+use crate::http::raft::{NodeInfo, RaftApi, usage};
+use crate::limits::budget::Budget;
+use crate::limits::quota::Quota;
+use crate::limits::usage::Usage;
 use crate::net::driver::Handle;
 use crate::net::full_disk;
 use crate::node::site::{Site, Tasks};
 use crate::node::upkeep;
+use crate::store::figures::Served;
 
 pub(super) fn open_quota(site: &Site, config: &Config, dir: &Path, log: &Log) -> Quota {
     Quota::open(site.id, config.max_data, dir, log.volume())

@@ -15,16 +15,18 @@ use tokio::time::Instant;
 
 use super::config::Notice;
 use super::recovery::voters;
-use crate::http::peering::hello::APPLIES;
-use crate::http::raft::{self, Endpoint, Members, Served};
+use crate::http::raft;
+use crate::identity::data_dir::{self, STORE_FORMAT};
+use crate::identity::random_id::RandomId;
+use crate::membership::{Endpoint, Members, keep_up};
 use crate::net::driver::{Handle, Stopped};
-use crate::net::identity::data_dir::{self, STORE_FORMAT};
-use crate::net::identity::random_id::RandomId;
 use crate::net::link::Outbox;
 use crate::net::setting_names::SettingNames;
 use crate::net::x509;
 use crate::node::site::Tasks;
 use crate::node::waiting::{ProgressLog, wait_for_founding};
+use crate::peering::hello::APPLIES;
+use crate::store::figures::Served;
 use netbelt_client::http::connection::Client;
 use netbelt_protocols::defaults::{CONNECT_TIMEOUT, JOIN_PAUSE, RECONNECT, REQUEST_TIMEOUT};
 use netbelt_protocols::node_id::NodeId;
@@ -48,11 +50,11 @@ pub(super) fn on_members_changed(members: &Members, configuration: &Configuratio
 
 /// Maintains a connection to every member.
 pub(super) async fn follow(endpoint: Arc<Endpoint>, tasks: Tasks) {
-    let keep_up = |to: NodeId, addr: String, outbox: Arc<Outbox>| {
+    let link = |to: NodeId, addr: String, outbox: Arc<Outbox>| {
         let endpoint = Arc::clone(&endpoint);
-        tasks.until_end(async move { raft::keep_up(&addr, &endpoint, to, &outbox).await })
+        tasks.until_end(async move { keep_up(&addr, &endpoint, to, &outbox).await })
     };
-    endpoint.members.follow(keep_up).await;
+    endpoint.members.follow(link).await;
 }
 
 /// Returns the time by which each running member that can reach `addr` has called it. A call during the loading must be repeated.

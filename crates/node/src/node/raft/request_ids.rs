@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::http::raft::Endpoint;
+use crate::membership::Endpoint;
 
 /// A node uses far less than half of these ids in an interval. As nanoseconds they pass during a restart, so ids stay behind the clock.
 const RESERVED_IDS: u64 = 1 << 24;

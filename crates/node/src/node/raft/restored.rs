@@ -20,7 +20,7 @@ use netbelt_protocols::raft::{
     Checkpoint, Configuration, Entry, HardState, Index, Payload, Position, Raft, Record, Term,
 };
 
-use crate::net::budget::Budget;
+use crate::limits::budget::Budget;
 use crate::node::error::Error;
 
 const SNAPSHOT: Position = Position { term: Term(1), index: Index(1) };

@@ -11,17 +11,15 @@ use tokio_util::sync::DropGuard;
 
 use super::config::{Config, Notice, Notify};
 use super::{contradiction, limits, membership, recovery, request_ids};
+use crate::disk::{self, Log};
 use crate::http::machine::Halted;
-use crate::http::peering::hello::ClientAddrs;
-use crate::http::raft::{
-    Api, Beginning, Claims, Endpoint, Listeners, Members, NodeInfo, RaftApi, Served, Settings, log_moves,
-};
+use crate::http::raft::{Api, Listeners, NodeInfo, RaftApi};
 use crate::http::server::{AsyncHandler, Purpose};
-use crate::net::budget::Budget;
-use crate::net::disk::{self, Log};
+use crate::identity::data_dir::DataDir;
+use crate::identity::known_peers::KnownPeers;
+use crate::limits::budget::Budget;
+use crate::membership::{Beginning, Claims, Endpoint, Members, Settings, log_moves};
 use crate::net::driver::{Driver, Handle};
-use crate::net::identity::data_dir::DataDir;
-use crate::net::identity::known_peers::KnownPeers;
 use crate::net::links::Links;
 use crate::net::writer::{RecordKind, Writer};
 use crate::node::error::{Error, entropy};
@@ -29,6 +27,8 @@ use crate::node::loading::{self, Loading};
 use crate::node::reach::{guess_advertised_addr, warn_if_unreachable};
 use crate::node::site::{Node, Site, Tasks};
 use crate::node::storage::{first_request, halt_reason, reserve, start_writer};
+use crate::peering::hello::ClientAddrs;
+use crate::store::figures::Served;
 use netbelt_protocols::node_id::NodeId;
 
 /// Lets the disk writer recognise the start and the end of a snapshot. A complete snapshot makes all earlier log records obsolete.

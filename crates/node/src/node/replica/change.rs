@@ -13,12 +13,12 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster_id::NAME_RETRY_INTERVAL;
 use crate::http::replica::ReplicaProtocol;
-use crate::http::roster::{Heard, Roster};
+use crate::identity::files::{CHANGE, DataDirError, read_json, write_durably};
+use crate::identity::random_id::RandomId;
 use crate::net::advertise::ServerAddress;
-use crate::net::identity::files::{CHANGE, DataDirError, read_json, write_durably};
-use crate::net::identity::random_id::RandomId;
 use crate::node::error::Error;
 use crate::node::waiting::ProgressLog;
+use crate::peering::roster::{Heard, Roster};
 
 const FORMAT: u32 = 1;
 

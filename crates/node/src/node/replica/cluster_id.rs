@@ -11,11 +11,11 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use crate::http::replica::ReplicaProtocol;
-use crate::http::roster::Roster;
+use crate::identity::cluster::{Cluster, ClusterInfo};
+use crate::identity::random_id::RandomId;
 use crate::net::advertise::ServerAddress;
 use crate::net::driver::{Handle, Stopped};
-use crate::net::identity::cluster::{Cluster, ClusterInfo};
-use crate::net::identity::random_id::RandomId;
+use crate::peering::roster::Roster;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replica::{Epoch, Replica, Rule, Term};
 

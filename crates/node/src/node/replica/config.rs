@@ -6,8 +6,8 @@ use std::time::Duration;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replica;
 
-use crate::http::roster::{CHANGES, MAJORITY, Settings};
-use crate::net::budget::Budget;
+use crate::limits::budget::Budget;
+use crate::peering::roster::{CHANGES, MAJORITY, Settings};
 
 #[derive(Clone, Debug)]
 pub struct Config {

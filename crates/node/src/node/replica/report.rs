@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::http::feed::Feed;
 use crate::http::replica::{ReplicaProtocol, event_json, minority_leader_warning};
-use crate::http::roster::Roster;
+use crate::peering::roster::Roster;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replica::{Event, Rejected, RoleName, Rule};
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::stream::Stream;
 use crate::http::raft::StoreApi;
-use crate::http::watch::{Engine, Follower, Hub};
-use crate::net::budget::Budget;
+use crate::limits::budget::Budget;
+use crate::watch::{Engine, Follower, Hub};
 
 /// Memory for streams and watchers, which is enough for 150,000 watchers. A node with little memory allows less.
 const MAX_ROOM: u64 = 256 << 20;

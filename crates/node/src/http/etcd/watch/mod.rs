@@ -1,4 +1,4 @@
-//! The Watch service, on the engine in `http::watch`. A task for each call (`service`) passes requests to its `stream`, and sends the
+//! The Watch service, on the engine in `watch`. A task for each call (`service`) passes requests to its `stream`, and sends the
 //! responses that the stream has queued.
 //!
 //! The events of a watcher are ordered, unique and without gaps, and a response has whole revisions. A watcher that may have missed a

@@ -13,7 +13,7 @@ use super::stream::Stream;
 use crate::http::etcd::call::{Call, Receiver, Sender};
 use crate::http::etcd::messages::{ResponseHeader, WatchRequest, WatchResponse};
 use crate::http::etcd::shared::Etcd;
-use crate::http::etcd::status::{Code, Status};
+use crate::http::grpc::status::{Code, Status};
 use crate::http::raft::outage::Kind;
 use crate::http::reply::Reply;
 

@@ -15,7 +15,7 @@ use super::page::Page;
 use super::watcher::{Lap, Position, RESPONSE_WORK, Watcher, response};
 use crate::http::etcd::convert::revision;
 use crate::http::etcd::messages::{WatchCreateRequest, WatchRequest, WatchResponse};
-use crate::http::watch::{self, Allowance, Hub, Registry, Served, Turn};
+use crate::watch::{self, Allowance, Hub, Registry, Served, Turn};
 
 /// The id in a response that concerns no single watcher.
 const NO_WATCHER: i64 = -1;

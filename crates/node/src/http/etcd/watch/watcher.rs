@@ -15,7 +15,7 @@ use crate::http::etcd::messages::{
     Event, EventType, FilterType, KeyValue, ResponseHeader, WatchCreateRequest, WatchResponse,
 };
 use crate::http::etcd::wire::Message;
-use crate::http::watch::{Allowance, CatchUp, Group, Next, ROUND_WORK};
+use crate::watch::{Allowance, CatchUp, Group, Next, ROUND_WORK};
 
 /// Memory of a watcher with a group of its own, without its keys.
 const WATCHER_MEMORY: usize = 1536;

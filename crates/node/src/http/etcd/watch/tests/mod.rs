@@ -20,7 +20,7 @@ use crate::http::etcd::messages::{
 };
 use crate::http::etcd::streams::frame;
 use crate::http::etcd::wire::Message;
-use crate::http::watch::{Hub, ROUND_WORK};
+use crate::watch::{Hub, ROUND_WORK};
 
 /// A store whose changes are published at once, and a hub with the streams 1 and 2.
 struct Node {
