@@ -531,7 +531,20 @@ impl TestNode {
     /// Starts a single-node cluster with its data in `dir`, and waits until the node is the leader.
     #[track_caller]
     pub(crate) fn alone(dir: &Path) -> Self {
-        let node = Self::start(node_in(dir, "n1"));
+        Self::alone_with(dir, &[])
+    }
+
+    /// Like `alone`, but the data can fill the volume.
+    #[track_caller]
+    pub(crate) fn alone_beyond_its_volume(dir: &Path) -> Self {
+        Self::alone_with(dir, &["--max-data", "100MiB"])
+    }
+
+    #[track_caller]
+    fn alone_with(dir: &Path, options: &[&str]) -> Self {
+        let mut command = node_in(dir, "n1");
+        command.args(options);
+        let node = Self::start(command);
         node.wait_healthy();
         eventually("the switch", || {
             (node.get("/status").json()["dataFormat"] == 4).then_some(()).ok_or("an older format")

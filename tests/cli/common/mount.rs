@@ -91,7 +91,7 @@ impl Mount {
         }
     }
 
-    pub(crate) fn grow(&self, size: &str) {
+    pub(crate) fn resize(&self, size: &str) {
         let status = Command::new("mount").args(["-o", &format!("remount,size={size}")]).arg(&self.0).status();
         assert!(status.expect("mount is there").success());
     }

@@ -149,7 +149,7 @@ fn member_with_a_full_disk_sends_the_file() {
     let home = data_dir();
     let dir = home.path();
     let Some(_disk) = Mount::tmpfs(&dir.join("data"), "80m") else { return };
-    let node = TestNode::start(member(dir, ""));
+    let node = TestNode::start(member(dir, "--quota-backend-bytes 80000000"));
     node.set("k", "v");
     let _ = fs::write(dir.join("data/filler"), vec![0; 80 << 20]);
     let write =

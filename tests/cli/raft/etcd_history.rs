@@ -107,10 +107,10 @@ fn history_follows_the_free_disk_space_of_a_connected_follower() {
     let disk = &disks[(first + 1) % 3];
     let space = rustix::fs::statvfs(&disk.0).unwrap();
     let used = (space.f_blocks - space.f_bavail) * space.f_frsize;
-    disk.grow(&(used + used / 20).to_string());
+    disk.resize(&(used + used / 20).to_string());
     wait_for_limit(&nodes[first], 8);
 
-    disk.grow("4g");
+    disk.resize("4g");
     wait_for_limit(&nodes[first], 16);
 }
 

@@ -35,7 +35,7 @@ fn node_halts_without_data_loss_when_disk_is_full() {
     let dir = data_dir();
     // Log segments are 16 MiB, so only one fits on this disk.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "24m") else { return };
-    let mut node = Server::start(command_in(&mount.0, &[]));
+    let mut node = Server::start(command_in(&mount.0, &["--max-data", "100MiB"]));
     wait_leader(&node);
     let value = format!("\"{}\"", "x".repeat(900 << 10));
     let mut connection = Http::connect(node.addr).unwrap();
@@ -67,7 +67,7 @@ fn node_halts_without_data_loss_when_disk_is_full() {
     get(&node, "/replica").expect(503);
     get(&node, "/metrics").expect(200);
     assert_eq!(node.stop().code(), Some(0), "a node that stands still can be stopped");
-    mount.grow("64m");
+    mount.resize("64m");
     let node = Server::start(command_in(&mount.0, &[]));
     wait_leader(&node);
     for number in 0..acknowledged {
@@ -81,10 +81,11 @@ fn node_halts_without_data_loss_when_disk_is_full() {
 fn node_compacts_log_in_reserved_space_when_disk_is_full() {
     let dir = data_dir();
     // The disk holds three log segments of 16 MiB, plus 16 MiB that the node reserves so that it can compact its log when the disk is full.
-    let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "68m") else { return };
+    let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "20g") else { return };
     let flags = ["--backlog", "1GiB"]; // so large that only the full disk can trigger a snapshot
     let mut node = Server::start(command_in(&mount.0, &flags));
     wait_leader(&node);
+    mount.resize("68m"); // the node has chosen its limits, as if other files had filled the volume
     let reserve = mount.0.join("node-1.replica/log/reserve");
     let reserve_size = || fs::metadata(&reserve).map_or(0, |file| file.len());
     eventually("space that is kept back", || {
@@ -112,7 +113,7 @@ fn idle_node_regains_its_reserve_when_space_is_freed() {
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "24m") else { return };
     let node = Server::start(command_in(&mount.0, &[]));
     node.process.err.line_with("cannot reserve");
-    mount.grow("128m");
+    mount.resize("128m");
     eventually("the end of the warning", || {
         let warnings = json(get(&node, "/status"))["warnings"].take();
         if warnings == object!([]) { Ok(()) } else { Err(warnings) }

@@ -47,7 +47,7 @@ fn sync_resumes_after_disk_space_is_freed() {
     eventually("what fits", || fs::read(b.join("small")));
     save(&b, &[("here", "2")]);
     eventually("what is saved there", || fs::read(a.join("here")));
-    mount.grow("64m");
+    mount.resize("64m");
     folder.agree("both have it", |tree| tree.len() == 3);
     assert_eq!(fs::read(b.join("large")).unwrap(), large);
 
