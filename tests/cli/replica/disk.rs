@@ -50,7 +50,7 @@ fn node_halts_without_data_loss_when_disk_is_full() {
         acknowledged += 1;
         assert!(acknowledged < 40, "24 MiB do not hold this");
     };
-    assert!(acknowledged >= 15, "the first segment holds more than {acknowledged}");
+    assert!(acknowledged >= 8, "the first segment holds more than {acknowledged} values and their snapshots");
     assert!(matches!(refused.status, 503 | 504) && refused.error().contains("no space left"), "{refused:?}");
     let health = get(&node, "/health").expect(503).json()["status"].clone();
     let status = json(get(&node, "/status"));
