@@ -136,6 +136,7 @@ pub(super) async fn restore(plan: Plan, output: &Output) -> Result<(), Failure> 
     if !ignore_memory {
         check_memory(&file, memory)?;
     }
+    restored::check_volume(&dir, keys, memory).map_err(node_failure)?;
     let (sender, records) = mpsc::sync_channel(CHUNKS_AHEAD);
     let first = restored::first_record(members.clone());
     let read = move || {

@@ -107,7 +107,7 @@ mod tests {
 
     fn table(name: &str, text: &str) -> Table {
         let rows = vec![(vec![name.into(), "12345".into()], text.into()), (vec!["n2".into()], text.into())];
-        let columns = vec![("NODE", 8, Alignment::Left), ("TERM", 6, Alignment::Right)];
+        let columns = vec![("NODE", 8, Alignment::Left), ("TERM", 10, Alignment::Right)];
         Table { columns, rows, notes: vec![text.into()] }
     }
 

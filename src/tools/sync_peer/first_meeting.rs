@@ -129,7 +129,8 @@ impl FirstMeeting {
 
 /// Prints a warning that `-q` does not hide. A closed output must not stop the synchronisation.
 pub(super) fn warn_always(message: &str, output: &Output) {
-    let _ = writeln!(stdio::stderr(), "{}", netbelt_cli::journal::warning(&format!("sync-peer: warning: {message}")));
+    let log = Output::new(false).beside(false);
+    let _ = log.line(&netbelt_cli::journal::warning(&format!("sync-peer: warning: {message}")));
     if output.is_json() {
         let _ = output.line(&json!({ "event": "warning", "message": message }).to_string());
     }

@@ -14,7 +14,7 @@ pub(crate) struct Space {
 
 impl Space {
     /// Returns `None` if the file system reports no size. Can block on a network disk.
-    pub(super) fn of(dir: &Path) -> Option<Self> {
+    pub(crate) fn of(dir: &Path) -> Option<Self> {
         let disk = rustix::fs::statvfs(dir).ok().filter(|disk| disk.f_blocks > 0)?;
         let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
         Some(Self { free_bytes: bytes(disk.f_bavail), total_bytes: bytes(disk.f_blocks) })

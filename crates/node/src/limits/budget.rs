@@ -19,6 +19,9 @@ const MIN_IN_FLIGHT: u64 = 1 << 20;
 /// One connection is allowed for each such amount of memory. A busy connection takes about a quarter of it.
 const PER_CONNECTION: u64 = 256 << 10;
 
+/// The size of a volume for each byte of data. It also holds the history and the log, a second snapshot, and the reserve for a third.
+pub(crate) const VOLUME_PER_BYTE: u64 = 10;
+
 /// The memory that remains for data and requests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Budget(u64);
@@ -124,9 +127,9 @@ impl Budget {
     }
 }
 
-/// Returns the default limit of the data on disk. A volume also holds the history and the log, a second snapshot, and the reserve for a third.
+/// Returns the default limit of the data on disk.
 pub(crate) const fn data_on_volume(volume: u64) -> u64 {
-    volume / 10
+    volume / VOLUME_PER_BYTE
 }
 
 fn waiters_beside(connections: usize) -> usize {

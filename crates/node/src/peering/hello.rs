@@ -3,7 +3,7 @@
 //! ```text
 //! netbelt-cluster: 9f..         the sender's cluster id, once it is known
 //! netbelt-incarnation: 3c..     the id of the sender's data directory
-//! netbelt-starts: 2 5e..,c1..   the sender's boot history, see net::identity::boot_history
+//! netbelt-starts: 2 5e..,c1..   the sender's boot history, see identity::boot_history
 //! netbelt-state: begun          "begun" if the sender has data, or "new" if it has none yet, see founding
 //! netbelt-knows: 70.. 17        the receiver's data directory id and latest boot number, if the sender has stored them
 //! netbelt-start: 9 d4..         the number and id of the sender's last boot that the receiver saw, if that is an older boot

@@ -191,7 +191,7 @@ fn quota(settings: &Settings) -> Result<Option<u64>, Failure> {
     let bytes: i64 = text.parse().map_err(|_| settings.invalid(FLAG, "must be a number of bytes, without a unit"))?;
     let (bytes, most) = (bytes.max(0).cast_unsigned(), raft::data_limit_of_memory());
     if bytes > most {
-        tracing::warn!("lowering {} to {most}, because all data is in memory", settings.source(FLAG));
+        tracing::warn!("lowering {} to at most {most}, because all data is in memory", settings.source(FLAG));
     }
     Ok((1..=most).contains(&bytes).then_some(bytes))
 }

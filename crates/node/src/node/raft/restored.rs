@@ -13,6 +13,8 @@ use bytes::{Buf, Bytes};
 use netbelt_base::helpers::unix_time;
 use netbelt_protocols::kv::exact_seed::ExactSeed;
 use netbelt_protocols::kv::record::Item;
+use netbelt_protocols::kv::room::bytes_on_disk;
+use netbelt_protocols::kv::staging::memory_of_key;
 use netbelt_protocols::kv::versions::skip_target;
 use netbelt_protocols::kv::{self, EncodedRequest};
 use netbelt_protocols::node_id::NodeId;
@@ -20,7 +22,8 @@ use netbelt_protocols::raft::{
     Checkpoint, Configuration, Entry, HardState, Index, Payload, Position, Raft, Record, Term,
 };
 
-use crate::limits::budget::Budget;
+use crate::disk::Space;
+use crate::limits::budget::{Budget, VOLUME_PER_BYTE, data_on_volume};
 use crate::node::error::Error;
 
 const SNAPSHOT: Position = Position { term: Term(1), index: Index(1) };
@@ -98,6 +101,23 @@ pub const fn needed_mebibytes(data: u64) -> u64 {
 /// Returns true if `data` exceeds the default limit of a node with the memory of this process.
 pub fn exceeds_default_limit(data: u64) -> bool {
     data > Budget::of_process().data()
+}
+
+/// Fails if the volume of `dir` is so small for `keys` of this `memory` that a node would fill it. Warns if the node would reject growth.
+pub fn check_volume(dir: &Path, keys: u64, memory: u64) -> Result<(), Error> {
+    let Some(volume) = Space::of(dir).map(|space| space.total_bytes) else { return Ok(()) };
+    let on_disk = memory.saturating_sub(keys * (memory_of_key(0, 0, false) - bytes_on_disk(1, 0, 0)));
+    let why = format!(
+        "its data takes {on_disk} bytes on disk, which needs a volume of {} MiB. This one has {} MiB",
+        (on_disk * VOLUME_PER_BYTE).div_ceil(1 << 20),
+        volume >> 20
+    );
+    if on_disk / 2 > data_on_volume(volume) {
+        return Err(Error::Io { doing: format!("restore into {}", dir.display()), source: io::Error::other(why) });
+    } else if on_disk > data_on_volume(volume) {
+        tracing::warn!("the node will reject new keys, because {why}");
+    }
+    Ok(())
 }
 
 /// Fails if a node with the memory of this process cannot load the `data` of the backup in `place`.
