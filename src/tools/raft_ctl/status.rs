@@ -205,7 +205,7 @@ fn json_of(addr: &str, status: &Result<Status, Error>) -> Value {
 }
 
 fn table(nodes: &Statuses) -> Table {
-    let node = [("NODE", 12, Left), ("ADDRESS", 22, Left), ("STATE", 10, Left), ("TERM", 10, Right)];
+    let node = [("NODE", 12, Left), ("ADDRESS", 22, Left), ("STATE", 10, Left), ("TERM", 6, Right)];
     let progress = [("LEADER", 12, Left), ("LAST", 10, Right), ("COMMIT", 10, Right), ("KEYS", 8, Right)];
     let rows = nodes.iter().map(|(addr, status)| row(addr, status, nodes)).collect();
     Table { columns: [node, progress].concat(), rows, notes: warnings(nodes) }

@@ -26,6 +26,11 @@ impl Table {
         let Self { mut columns, mut rows, notes } = self;
         rows.insert(0, (columns.iter().map(|(heading, ..)| (*heading).into()).collect(), "HEALTH".into()));
         let Some(terminal) = terminal else {
+            // A term from the clock exceeds its column, and would shift the later cells away from their headings.
+            for (number, (.., width, _)) in columns.iter_mut().enumerate().filter(|(_, column)| column.0 == "TERM") {
+                *width =
+                    rows.iter().filter_map(|(cells, _)| cells.get(number)).map(String::len).fold(*width, usize::max);
+            }
             let gap = |cells: &[_]| if cells.len() == columns.len() { " " } else { "" };
             let rows = rows.iter().map(|(cells, text)| padded(cells, &columns, " ") + gap(cells) + text);
             return rows.chain(notes).collect();
@@ -107,7 +112,7 @@ mod tests {
 
     fn table(name: &str, text: &str) -> Table {
         let rows = vec![(vec![name.into(), "12345".into()], text.into()), (vec!["n2".into()], text.into())];
-        let columns = vec![("NODE", 8, Alignment::Left), ("TERM", 10, Alignment::Right)];
+        let columns = vec![("NODE", 8, Alignment::Left), ("TERM", 6, Alignment::Right)];
         Table { columns, rows, notes: vec![text.into()] }
     }
 
@@ -116,6 +121,13 @@ mod tests {
         let lines = |terminal| table("n1", "ok").lines(terminal);
         assert_eq!(lines(None), ["NODE       TERM  HEALTH", "n1        12345  ok", "n2       ok", "ok"]);
         assert_eq!(lines(Some(200)), ["NODE   TERM  HEALTH", "n1    12345  ok", "n2    ok", "ok"]);
+    }
+
+    #[test]
+    fn large_term_widens_its_column_in_a_pipe() {
+        let mut table = table("n1", "ok");
+        table.rows[0].0[1] = "31991026".into();
+        assert_eq!(table.lines(None)[..2], ["NODE         TERM HEALTH", "n1       31991026 ok"]);
     }
 
     #[test]

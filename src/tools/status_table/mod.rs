@@ -57,7 +57,7 @@ impl StatusTable {
             answers.iter().try_for_each(|(_, answer, addr)| output.line(&self.json(addr, answer).to_string()))?;
         } else {
             let [node, leader] = ["NODE", "LEADER"].map(|heading| (heading, self.id_width, Left));
-            let first = [node, ("ADDRESS", 22, Left), ("ROLE", 11, Left), ("TERM", 10, Right), leader];
+            let first = [node, ("ADDRESS", 22, Left), ("ROLE", 11, Left), ("TERM", 6, Right), leader];
             let rows = answers.iter().map(|(_, answer, addr)| self.row(addr, answer)).collect();
             let notes = answers.iter().filter_map(|(_, answer, addr)| details(addr, answer)).collect();
             output.line(&Table { columns: [&first, self.columns].concat(), rows, notes }.for_stdout())?;
