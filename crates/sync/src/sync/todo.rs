@@ -21,6 +21,10 @@ pub(super) const INSTALL_RETRY_DELAY: Duration = Duration::from_millis(200);
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_INTERVAL: Duration = Duration::from_secs(10);
 
+/// A small file that its writer has closed keeps `MIN_INTERVAL` for this many changes. It regains one in each `MAX_INTERVAL`, so a file
+/// that changes for ever gets no more versions than without them.
+const PROMPT_CHANGES: u32 = 60;
+
 /// How long installs wait for the next batch of a rename.
 const PATIENCE: Duration = Duration::from_millis(500);
 /// The limit of all these waits, because a peer can go on moving files for ever.
@@ -46,6 +50,8 @@ pub(super) struct Todo {
     install_at: Time,
     /// Rate limits for publishing files that have changed recently.
     throttles: BTreeMap<RelPath, Throttle>,
+    /// The time at which each file has regained all its `PROMPT_CHANGES`. It outlasts the throttle.
+    refilled_at: BTreeMap<RelPath, Time>,
     /// The time of the latest write that a check has found.
     last_write: WallTime,
 }
@@ -249,6 +255,8 @@ pub(super) struct LocalChange {
 #[derive(Clone, Copy, Debug)]
 struct Throttle {
     next: Time,
+    /// Replaces `next` for a small file that its writer has closed.
+    next_if_saved: Time,
     interval: Duration,
 }
 
@@ -270,7 +278,7 @@ impl Todo {
         #[rustfmt::skip]
         let Self {
             checks, listings, unpublished, wanted, moves,
-            fresh: _, twins: _, install_at: _, throttles: _, last_write: _,
+            fresh: _, twins: _, install_at: _, throttles: _, refilled_at: _, last_write: _,
         } = self;
         Queues { checks, listings, unpublished, wanted, moves }
     }
@@ -467,19 +475,31 @@ impl Todo {
     pub(super) fn throttle(&mut self, now: Time, path: RelPath) {
         let pace = self.throttles.get(&path).filter(|pace| !pace.has_expired(now));
         let interval = pace.map_or(MIN_INTERVAL, |pace| (2 * pace.interval).min(MAX_INTERVAL));
-        self.throttles.insert(path, Throttle { next: now + interval, interval });
+        let mut next_if_saved = now + MIN_INTERVAL;
+        if pace.is_some() {
+            let (refilled_at, spent) =
+                (self.refilled_at.entry(path.clone()).or_insert(now), now + MAX_INTERVAL * PROMPT_CHANGES);
+            // Further changes count too, or each regained one would add a version to those of the full interval.
+            *refilled_at = (now.max(*refilled_at) + MAX_INTERVAL).min(spent + MAX_INTERVAL * 2);
+            if *refilled_at > spent {
+                next_if_saved = now + interval;
+            }
+        }
+        self.throttles.insert(path, Throttle { next: now + interval, next_if_saved, interval });
     }
 
     pub(super) fn is_throttled(&self, path: &RelPath) -> bool {
         self.throttles.contains_key(path)
     }
 
-    pub(super) fn throttled_until(&self, path: &RelPath) -> Option<Time> {
-        self.throttles.get(path).map(|pace| pace.next)
+    /// `is_saved` is true for a small file that its writer has closed.
+    pub(super) fn throttled_until(&self, path: &RelPath, is_saved: bool) -> Option<Time> {
+        self.throttles.get(path).map(|pace| if is_saved { pace.next_if_saved } else { pace.next })
     }
 
     /// Drops the rate limits that have expired. Returns true if there were any.
     pub(super) fn prune_throttles(&mut self, now: Time) -> bool {
+        self.refilled_at.retain(|_, at| *at > now);
         let before = self.throttles.len();
         self.throttles.retain(|_, pace| !pace.has_expired(now));
         self.throttles.len() < before

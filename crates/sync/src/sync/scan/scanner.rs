@@ -454,7 +454,8 @@ impl<F: FileSystem> Scanner<F> {
             );
             return Ok(());
         }
-        let next = shared.todo.throttled_until(path).max(shared.new_file_due(path, &stamp));
+        let is_saved = rest.is_zero() && stamp.size <= MAX_ONE_STEP_SIZE;
+        let next = shared.todo.throttled_until(path, is_saved).max(shared.new_file_due(path, &stamp));
         if let Some(next) = next.filter(|next| *next > now && !is_renamed) {
             let writer =
                 if check.writer == Writer::Closed(None) { Writer::Closed(Some(stamp.ctime)) } else { check.writer };

@@ -25,6 +25,7 @@ mod reboots;
 mod replaced;
 mod rules;
 mod runs;
+mod saves;
 mod spelling;
 mod storm;
 mod unloaded;
