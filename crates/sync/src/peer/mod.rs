@@ -5,7 +5,7 @@
 //! - `beacon`, `noise` and `pairing` have the announcements, the handshake and the exchange of a code that they use.
 //! - `with` sets up and connects a peer through ssh.
 //! - `backup` has the state of a backup's link, its limits and its runs.
-//! - `at_rest` finds out without an engine that a backup is up to date.
+//! - `at_rest` finds out without an engine that two directories are in sync.
 //! - `calendar` protects the old versions from a wrong clock.
 //! - `control` carries a `request` from another process, and returns the `status`.
 //! - `survey` describes a directory without changing it, and `compare` predicts the synchronisation of two.

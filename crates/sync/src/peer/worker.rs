@@ -156,6 +156,7 @@ impl Worker {
                 if own.is_link() && config.verifies_peers {
                     engine.begin_run(census.as_ref().map_or(started, |census| census.began));
                 }
+                let was_compared = census.is_some();
                 census.into_iter().for_each(|census| engine.rely_on(&census.walk));
                 if is_backup {
                     engine.receive_backups();
@@ -166,7 +167,7 @@ impl Worker {
                 }
                 let status = |now| drop(status_sender.send_replace(now));
                 engine::run(&own, (engine, to_watcher, recorder), epoch, config, &inbox, &mut on_event, status)?;
-                if (own.is_link() || is_backup) && config.expects_peer {
+                if (own.is_link() || is_backup || was_compared) && config.expects_peer {
                     at_rest::record(&own, engine, started, config.keep, config.copies);
                 }
                 Ok(())

@@ -90,6 +90,10 @@ pub(super) enum Query {
     AtRest { settings: Settings },
     /// Follows an `AtRest` whose digest has matched. The agent records the run, and its warnings come back.
     Record { run: Run },
+    /// Like `AtRest`, for a run in both directions with the caller of this id.
+    PeerAtRest { settings: Settings, id: String },
+    /// Follows a `PeerAtRest` whose digest has matched. The agent dates the run, and `null` comes back.
+    PeerUnchanged,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -162,7 +166,7 @@ impl Settings {
         Config { rate, keep, copies, yes_delete, has_guard, compresses, expects_peer: true, ..config }
     }
 
-    const fn keep(&self) -> Keep {
+    pub(super) const fn keep(&self) -> Keep {
         Keep { age: self.keep, bytes: self.max_size }
     }
 

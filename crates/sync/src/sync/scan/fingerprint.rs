@@ -141,6 +141,12 @@ impl<F: FileSystem> Engine<F> {
         }
     }
 
+    /// Returns true if the next start would examine an old version, because a program may have written to it.
+    pub(crate) fn may_have_late_writes(&self) -> bool {
+        let Shared { store, disk, history, .. } = &self.shared;
+        !store.with_other_times(disk, &history.version_times()).is_ok_and(|written| written.is_empty())
+    }
+
     /// Returns the fingerprint of the index, if the next start would have nothing to do on a disk that matches it.
     pub(crate) fn fingerprint(&self) -> Option<Fingerprint> {
         let Shared { index, history, rules, .. } = &self.shared;
