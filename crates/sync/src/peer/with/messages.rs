@@ -79,6 +79,9 @@ pub(super) enum Query {
         /// The pieces of a list of attributes follow the missing paths.
         #[serde(default)]
         with_attributes: bool,
+        /// The contents come as one zstd stream.
+        #[serde(default)]
+        compresses: bool,
     },
     /// The runs of a backup come back, each with true if all its versions are there.
     Runs,
@@ -94,6 +97,13 @@ pub(super) enum Query {
     PeerAtRest { settings: Settings, id: String },
     /// Follows a `PeerAtRest` whose digest has matched. The agent dates the run, and `null` comes back.
     PeerUnchanged,
+}
+
+/// The choices of a [`Query::Retrieve`].
+#[derive(Clone, Copy, Default)]
+pub(super) struct Form {
+    pub(super) with_attributes: bool,
+    pub(super) compresses: bool,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -11,6 +11,7 @@
 //! The agent logs to stderr. At the end of its input, it closes its engine, and its exit code is the result.
 
 pub mod agent;
+mod compression;
 mod coverage;
 mod error;
 mod judgement;

@@ -10,7 +10,7 @@ use crate::peer::error::Error;
 use crate::peer::paths::Name;
 use crate::peer::status::Amount;
 use crate::peer::with::error::PartnerError;
-use crate::peer::with::messages::{LONG_TIMEOUT, Query, QueryError, receive_list, receive_within, send};
+use crate::peer::with::messages::{Form, LONG_TIMEOUT, Query, QueryError, receive_list, receive_within, send};
 use crate::peer::with::restore::{self, Outcome, Restore, RestoreOptions, Selection};
 use crate::peer::with::side::{self, Mismatch, Sides};
 use netbelt_base::ssh::Ssh;
@@ -41,7 +41,11 @@ impl Partner {
             root: &self.dir,
             mode: sides.there.source_mode.or(sides.there.mode),
             is_backup: sides.there.is_backup() && !selections.iter().any(|selection| selection.reverted),
-            asks_for_attributes: sides.there.sends_reports,
+            // An agent of 0.7.0 can do neither.
+            form: Form {
+                with_attributes: sides.there.sends_reports,
+                compresses: sides.there.sends_reports && options.compresses && self.target.host.is_some(),
+            },
             options,
             progress: self.terms.progress.clone(),
         };

@@ -13,7 +13,7 @@ use crate::peer::device_names::format_time;
 use crate::peer::error::Error;
 use crate::peer::paths::Name;
 use crate::peer::survey;
-use crate::peer::with::messages::{LONG_TIMEOUT, Query, receive_list, receive_within, send, send_list};
+use crate::peer::with::messages::{Form, LONG_TIMEOUT, Query, receive_list, receive_within, send, send_list};
 use netbelt_base::ssh::Ssh;
 
 pub(super) struct Listing {
@@ -24,7 +24,11 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    pub(super) async fn request(ssh: &mut Ssh, selection: &Selection, with_attributes: bool) -> io::Result<Self> {
+    pub(super) async fn request(
+        ssh: &mut Ssh,
+        selection: &Selection,
+        Form { with_attributes, compresses }: Form,
+    ) -> io::Result<Self> {
         let (Selection { path, at, reverted }, from) = (selection.clone(), &mut ssh.output.0);
         let query = Query::Retrieve {
             path: Name(path.clone()),
@@ -33,6 +37,7 @@ impl Listing {
             with_parents: true,
             with_run: true,
             with_attributes,
+            compresses,
         };
         send(&mut ssh.input, &query).await?;
         let run: Option<WallTime> = receive_within(LONG_TIMEOUT, from).await?;

@@ -16,7 +16,10 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
-use super::messages::{QueryError, in_thread, receive_list, send_list};
+use tokio::io::BufReader;
+
+use super::compression::Decompressing;
+use super::messages::{Form, QueryError, in_thread, receive_list, send_list};
 use super::side;
 use crate::folder::attributes::{Omitted, Wanted};
 use crate::folder::{Disk, FileSystem, IgnoreRules, is_absent};
@@ -39,15 +42,14 @@ pub(super) struct Restore<'a> {
     /// The permissions for `root` if the selected run has none.
     pub(super) mode: Option<u32>,
     pub(super) is_backup: bool,
-    /// False for an agent of 0.7.0.
-    pub(super) asks_for_attributes: bool,
+    pub(super) form: Form,
     pub(super) options: RestoreOptions,
     pub(super) progress: Option<Progress>,
 }
 
 /// Returns the versions that a restore of `selection` would use, without the directories above them.
 pub(super) async fn list(ssh: &mut Ssh, selection: &Selection) -> Result<Vec<(RelPath, Entry)>, QueryError> {
-    let mut versions = Listing::request(ssh, selection, false).await?.versions;
+    let mut versions = Listing::request(ssh, selection, Form::default()).await?.versions;
     listing::end_query(ssh).await?;
     versions.retain(|(path, _)| !selection.path.is_below(path));
     Ok(versions)
@@ -69,7 +71,7 @@ impl Restore<'_> {
             if number > 0 {
                 listing::end_query(ssh).await?;
             }
-            let mut listing = Listing::request(ssh, selection, self.asks_for_attributes).await?;
+            let mut listing = Listing::request(ssh, selection, self.form).await?;
             outdated.extend(listing.outdated.drain(..));
             lacks_attributes |= listing.list.is_none();
             mode = listing.list.as_ref().and_then(|list| list.mode).or(mode);
@@ -130,7 +132,11 @@ impl Restore<'_> {
         let needed = jobs.iter().filter(|job| job.needs_content());
         send_list(to, needed.map(|job| (job.entry.content(), size_of(&job.entry)))).await?;
         let mut writer = writer::Writer::new(disk, jobs, kept, self.progress, report);
-        writer.run(from).await?;
+        if self.form.compresses {
+            writer.run(&mut BufReader::with_capacity(256 << 10, Decompressing::new(from)?)).await?;
+        } else {
+            writer.run(from).await?;
+        }
         Ok(writer.flush().map_err(cannot("flush", self.root))?)
     }
 }

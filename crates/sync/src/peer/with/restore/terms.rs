@@ -20,6 +20,8 @@ pub struct RestoreOptions {
     /// Without it, a name that has another id here is an error.
     pub owners: Option<Owners>,
     pub allows_privileges: bool,
+    /// Applies only to another host.
+    pub compresses: bool,
 }
 
 pub enum Outcome {
