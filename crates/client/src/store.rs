@@ -282,10 +282,26 @@ impl Client {
         limit: usize,
         version: Option<u64>,
     ) -> Result<Page, Error> {
-        let after = after.map(|after| format!("&after={}", encoded(after))).unwrap_or_default();
-        let path = format!("/kv?prefix={}&limit={limit}{after}", encoded(&prefix));
-        parse(&self.read(at(Request::new(Method::GET, path), version)).await?, prefix)
+        parse(&self.read(at(page_request(prefix.as_ref(), after, limit), version)).await?, prefix)
     }
+
+    /// Like [`page`](Self::page), but the values may be left empty, which saves their transfer.
+    pub async fn page_of_keys(
+        &self,
+        prefix: impl AsRef<[u8]>,
+        after: Option<&[u8]>,
+        limit: usize,
+        version: Option<u64>,
+    ) -> Result<Page, Error> {
+        let header = Some(("prefer", "return=minimal".to_owned()));
+        let request = Request { header, ..page_request(prefix.as_ref(), after, limit) };
+        parse(&self.read(at(request, version)).await?, prefix)
+    }
+}
+
+fn page_request(prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Request {
+    let after = after.map(|after| format!("&after={}", encoded(after))).unwrap_or_default();
+    Request::new(Method::GET, format!("/kv?prefix={}&limit={limit}{after}", encoded(prefix)))
 }
 
 fn put_request(key: &[u8], value: &[u8], condition: Condition<'_>, lifetime: Lifetime) -> Request {
@@ -296,11 +312,11 @@ fn put_request(key: &[u8], value: &[u8], condition: Condition<'_>, lifetime: Lif
         Condition::Value(old) => body = with_bytes(body, "if_value", old),
         Condition::Version(version) => header = Some(if_match(version)),
     }
-    Request { condition: header, ..Request::post("/kv", &body) }
+    Request { header, ..Request::post("/kv", &body) }
 }
 
 fn delete_request(key: &[u8], if_version: Option<u64>) -> Request {
-    Request { condition: if_version.map(if_match), ..Request::on_key(Method::DELETE, key) }
+    Request { header: if_version.map(if_match), ..Request::on_key(Method::DELETE, key) }
 }
 
 fn at(request: Request, version: Option<u64>) -> Request {

@@ -188,7 +188,12 @@ pub(super) async fn list(mut client: Client, options: &List, output: &Output) ->
     let most = if options.limit.is_some() { LIST_LIMIT } else { MAX_LIST_LIMIT };
     let mut spool = tempfile::spooled_tempfile(LIST_MEMORY);
     while left > 0 {
-        let page = client.page(options.prefix.as_bytes(), after.as_deref(), left.min(most), version).await;
+        let (prefix, limit) = (options.prefix.as_bytes(), left.min(most));
+        let page = if options.keys {
+            client.page_of_keys(prefix, after.as_deref(), limit, version).await
+        } else {
+            client.page(prefix, after.as_deref(), limit, version).await
+        };
         let page = page.map_err(of_client)?;
         let line = |item: &Item| match (output.is_json(), options.keys) {
             (true, true) => pair("key", &item.key, "version", item.version).to_string(),

@@ -168,17 +168,17 @@ impl OpJson {
             Self::Get(GetJson { limit: Some(limit), .. }) if !(1..=MAX_LIST_LIMIT).contains(&limit) => {
                 return Err(Refusal::bad_request(&format!("limit must be a number from 1 to {MAX_LIST_LIMIT}")));
             }
-            Self::Get(mut get) => page(get.take_span()?, get.version, get.limit.unwrap_or(MAX_LIST_LIMIT)),
+            Self::Get(mut get) => Op::Get(page(get.take_span()?, get.version, get.limit.unwrap_or(MAX_LIST_LIMIT))),
             Self::Txn(txn) => Op::Txn(txn.convert()?),
         })
     }
 }
 
 /// Returns the read of one page of `span`.
-pub(in crate::http) const fn page(span: Span, at: Option<u64>, limit: usize) -> Op {
+pub(in crate::http) const fn page(span: Span, at: Option<u64>, limit: usize) -> Get {
     let mut get = Get::new(span);
     (get.at, get.limit, get.max_bytes) = (at, limit as u64, MAX_LIST_BYTES as u64);
-    Op::Get(get)
+    get
 }
 
 #[derive(Serialize)]

@@ -16,7 +16,7 @@ use crate::http::reply::{Refusal, Reply, json, json_if_it_fits};
 use netbelt_protocols::kv::command::{EncodedRequest, Operation, Outcome, SessionRequest, Versioned};
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::request::{self as store, OpResult, Read};
-use netbelt_protocols::kv::txn::{Delete, Op, Span, Txn};
+use netbelt_protocols::kv::txn::{Delete, Get, Op, Span, Txn};
 use netbelt_protocols::replicated::Ask;
 
 /// Keeps the head of the request out of the future, except for its headers. These are freed just before those of the response are
@@ -75,7 +75,7 @@ pub(super) async fn get(node: &StoreApi, request: &Request<Incoming>, key: &str)
     let parameters = Parameters::parse(request.uri().query(), &["version", "consistency", "timeout"])?;
     let key = binary_key_in_path(key)?;
     let reply = if parameters.get("version").is_some() || is_stale(&parameters)? {
-        Box::pin(read(node, Span::Key(key.clone()), 1, &parameters)).await?
+        Box::pin(read(node, txn::page(Span::Key(key.clone()), version_in(&parameters)?, 1), &parameters)).await?
     } else {
         node.call(Ask::Read(Read::Key(key.clone())), parameters.timeout()?).await??
     };
@@ -89,7 +89,10 @@ pub(super) async fn list(node: &StoreApi, request: &Request<Incoming>) -> Result
     if let Some(after) = parameters.bytes("after") {
         span = span.after(after);
     }
-    let (version, _, results) = parts(read(node, span, limit_of(&parameters)?, &parameters).await?);
+    // A header, because a client must be able to ask a node that ignores it.
+    let keys_only = request.headers().get("prefer").is_some_and(|value| value == "return=minimal");
+    let page = Get { keys_only, ..txn::page(span, version_in(&parameters)?, limit_of(&parameters)?) };
+    let (version, _, results) = parts(read(node, page, &parameters).await?);
     let Some([OpResult::Get { items, more, .. }]) = results.as_deref() else { unreachable!("a read has its results") };
     Ok(listing(items, *more, version_in(&parameters)?.unwrap_or(version)))
 }
@@ -128,10 +131,9 @@ fn version_in(parameters: &Parameters<'_>) -> Result<Option<u64>, Refusal> {
     parameters.get("version").map(str::parse).transpose().map_err(|_| Refusal::bad_request("version must be a number"))
 }
 
-/// Reads a page with the `version` and the `consistency` of the request.
-async fn read(node: &StoreApi, span: Span, limit: usize, parameters: &Parameters<'_>) -> Result<store::Reply, Refusal> {
-    let page = txn::page(span, version_in(parameters)?, limit);
-    run(node, page.into(), Call { stale: is_stale(parameters)?, ..Call::within(parameters.timeout()?) }).await
+/// Reads a page with the `consistency` of the request.
+async fn read(node: &StoreApi, page: Get, parameters: &Parameters<'_>) -> Result<store::Reply, Refusal> {
+    run(node, Op::Get(page).into(), Call { stale: is_stale(parameters)?, ..Call::within(parameters.timeout()?) }).await
 }
 
 async fn run(node: &StoreApi, txn: Txn, call: Call) -> Result<store::Reply, Refusal> {
