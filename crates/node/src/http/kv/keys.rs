@@ -106,7 +106,7 @@ pub(in crate::http) fn limit_of(parameters: &Parameters<'_>) -> Result<usize, Re
     }
 }
 
-fn checked_key(key: Bytes) -> Result<Bytes, Refusal> {
+pub(in crate::http) fn checked_key(key: Bytes) -> Result<Bytes, Refusal> {
     match key.len() {
         1..=MAX_KEY_BYTES => Ok(key),
         len => {
@@ -116,7 +116,7 @@ fn checked_key(key: Bytes) -> Result<Bytes, Refusal> {
     }
 }
 
-fn checked_value(value: Bytes) -> Result<Bytes, Refusal> {
+pub(in crate::http) fn checked_value(value: Bytes) -> Result<Bytes, Refusal> {
     if value.len() > MAX_VALUE_BYTES {
         let message = format!("a value has at most {MAX_VALUE_BYTES} bytes, this one has {}", value.len());
         return Err(Refusal::with_code(StatusCode::PAYLOAD_TOO_LARGE, "too_large", &message));

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::Semaphore;
+
 use super::status::NodeInfo;
 use super::subscribers::{RequestResult, Subscribers};
 use crate::http::exchange::memory::Memory;
@@ -21,6 +23,8 @@ pub(super) struct ReplicaApi {
     pub(super) streams: Arc<Streams>,
     /// The responses to `GET /keys`.
     pub(super) dumps: Transfers,
+    /// The turns of `POST /keys`.
+    pub(super) batches: Semaphore,
 }
 
 impl ReplicaApi {
