@@ -46,6 +46,13 @@ impl FrameCodec {
         })
     }
 
+    /// Removes all complete lines within the size of one frame at once, with their newlines.
+    pub fn split_lines(&mut self, buffer: &mut BytesMut) -> Option<BytesMut> {
+        let last = memchr::memrchr(b'\n', &buffer[..buffer.len().min(self.max.saturating_add(1))])?;
+        self.scanner = self.scanner.anew();
+        Some(buffer.split_to(last + 1))
+    }
+
     /// Removes the prefix or the newline from a frame.
     pub fn payload(&self, mut frame: BytesMut) -> Bytes {
         let len = self.framing.payload(&frame).len();

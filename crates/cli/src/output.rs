@@ -9,7 +9,7 @@ use super::stdio;
 use super::{Failure, Kind, escape, journal, outlet};
 
 /// Number of bytes that `Output::results` collects before it writes them.
-const BATCH_BYTES: usize = 64 << 10;
+pub(super) const BATCH_BYTES: usize = 64 << 10;
 
 /// Prints results to stdout: as text, or as JSON lines with `--json`.
 #[derive(Clone, Debug)]

@@ -3,8 +3,9 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
+use crate::command::batch::Batch;
 use crate::command::escape::escaped_bytes;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, closed};
@@ -36,6 +37,7 @@ pub(super) struct Options {
 /// Prints changes until `--count` is reached or a signal arrives, and then prints a summary.
 pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> Result<(), Failure> {
     let (mut started, mut changes) = (None, 0_u64);
+    let batch = Batch::new(output);
     let follow = async {
         let (prefix, after) = (options.prefix.as_bytes(), options.after);
         let watch = if options.previous {
@@ -45,13 +47,14 @@ pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> 
         };
         let watch = started.insert(watch.map_err(of_client)?);
         while options.count.is_none_or(|count| changes < count) {
-            print(&watch.next().await.map_err(of_client)?, output)?;
+            let change = watch.next().await.map_err(of_client)?;
+            batch.line(if output.is_json() { json_of(&change).to_string() } else { text_of(&change) })?;
             changes += 1;
         }
         Ok(())
     };
     let result = tokio::select! {
-        result = interruptible(follow) => result,
+        result = interruptible(batch.around(follow)) => result,
         () = closed::stdout() => Err(Failure::new(Kind::ClosedPipe, "")),
     };
     let version = started.map_or(options.after, |watch| watch.version());
@@ -65,9 +68,12 @@ pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> 
     result
 }
 
-fn print(Change { key, value, version, lease, previous, .. }: &Change, output: &Output) -> Result<(), Failure> {
-    let event = if value.is_some() { "set" } else { "delete" };
-    let mut json = with_bytes(json!({ "event": event }), "key", key);
+const fn event_of(change: &Change) -> &'static str {
+    if change.value.is_some() { "set" } else { "delete" }
+}
+
+fn json_of(change @ Change { key, value, version, lease, previous, .. }: &Change) -> Value {
+    let mut json = with_bytes(json!({ "event": event_of(change) }), "key", key);
     if let Some(value) = value {
         json = with_bytes(json, "value", value);
     }
@@ -79,12 +85,14 @@ fn print(Change { key, value, version, lease, previous, .. }: &Change, output: &
         json["previous"] = with_bytes(json!({}), "value", &previous.value);
         json["previous"]["version"] = json!(previous.version);
     }
-    output.result(&json, || {
-        let (line, new) = (format!("{version}\t{event}\t{}", escaped_bytes(key)), value.as_deref().map(escaped_bytes));
-        match (new, previous) {
-            (new, Some(old)) => format!("{line}\t{}\t{}", new.unwrap_or_default(), escaped_bytes(&old.value)),
-            (Some(new), None) => format!("{line}\t{new}"),
-            (None, None) => line,
-        }
-    })
+    json
+}
+
+fn text_of(change @ Change { key, value, version, previous, .. }: &Change) -> String {
+    let line = format!("{version}\t{}\t{}", event_of(change), escaped_bytes(key));
+    match (value.as_deref().map(escaped_bytes), previous) {
+        (new, Some(old)) => format!("{line}\t{}\t{}", new.unwrap_or_default(), escaped_bytes(&old.value)),
+        (Some(new), None) => line + "\t" + &new,
+        (None, None) => line,
+    }
 }
