@@ -1,10 +1,13 @@
 //! Reads the messages of a client from stdin.
 
-use std::io::{self, Read};
+use std::fs::File;
+use std::io::{self, Read, Seek};
+use std::os::fd::AsFd;
 
 use bytes::{Bytes, BytesMut};
 use netbelt_base::line_reader::{Line, LineReader};
 use netbelt_base::stdio;
+use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 
 use netbelt_base::threads;
@@ -14,6 +17,42 @@ use netbelt_wire::frame::Framing;
 /// Number of chunks that are read ahead of the network.
 const STDIN_QUEUE: usize = 4;
 
+/// The end of a file is copied. It exceeds a receiver's buffer, so no page of the file is in use once all data is acknowledged.
+const COPIED_TAIL: u64 = 64 << 20;
+/// Limits the time in which no reply is read.
+const MAX_DIRECT_BYTES: u64 = 4 << 20;
+
+/// The start of a large file on stdin, which the kernel sends without a copy. The thread reads the rest once this is dropped.
+#[derive(Debug)]
+pub(crate) struct Head {
+    file: File,
+    left: u64,
+    _holds_thread: oneshot::Sender<()>,
+}
+
+impl Head {
+    fn of_stdin(holds_thread: oneshot::Sender<()>) -> Option<Self> {
+        let mut file = File::from(io::stdin().as_fd().try_clone_to_owned().ok()?);
+        let size = file.metadata().ok().filter(|metadata| metadata.is_file())?.len();
+        let left = size.checked_sub(file.stream_position().ok()? + COPIED_TAIL)?;
+        Some(Self { file, left, _holds_thread: holds_thread })
+    }
+
+    /// Returns the number of bytes that were sent, or 0 at the end. Cancel safe.
+    pub(crate) async fn send(&mut self, to: &TcpStream) -> io::Result<usize> {
+        let sent = netbelt_os::splice::send_file(&self.file, to, self.left.min(MAX_DIRECT_BYTES) as usize).await?;
+        self.left -= sent as u64;
+        Ok(sent)
+    }
+}
+
+pub(crate) struct Input {
+    pub(crate) head: Option<Head>,
+    pub(crate) queue: mpsc::Receiver<Bytes>,
+    /// Has an error before `queue` closes.
+    pub(crate) failed: oneshot::Receiver<InputError>,
+}
+
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum InputError {
     #[error("cannot read stdin: {0}")]
@@ -22,21 +61,21 @@ pub(crate) enum InputError {
     TooLong(u64),
 }
 
-/// Starts a thread that reads stdin to its end. With length framing, each line becomes a frame. Otherwise the data is queued unchanged. An
-/// error is in the second channel before the first one closes.
-pub(crate) fn start(
-    framing: Framing,
-    max_frame: usize,
-) -> Result<(mpsc::Receiver<Bytes>, oneshot::Receiver<InputError>), InputError> {
+/// Starts a thread that reads stdin to its end. With length framing, each line becomes a frame. Otherwise the data is queued unchanged.
+/// `is_opaque` is true if the client need not see the data.
+pub(crate) fn start(framing: Framing, max_frame: usize, is_opaque: bool) -> Result<Input, InputError> {
     let ((messages, queue), (fail, failed)) = (mpsc::channel(STDIN_QUEUE), oneshot::channel());
+    let (holds_thread, held) = oneshot::channel();
+    let head = Some(holds_thread).filter(|_| is_opaque).and_then(Head::of_stdin);
     threads::spawn("stdin", move || {
+        drop(held.blocking_recv());
         let send = |bytes| messages.blocking_send(bytes).is_ok();
         let read = if framing == Framing::Length { read_lines(max_frame, send) } else { read_chunks(send) };
         if let Err(error) = read {
             drop(fail.send(error)); // the client may have ended
         }
     })?;
-    Ok((queue, failed))
+    Ok(Input { head, queue, failed })
 }
 
 fn read_lines(max_frame: usize, send: impl Fn(Bytes) -> bool) -> Result<(), InputError> {

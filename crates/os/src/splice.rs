@@ -1,4 +1,4 @@
-//! Moves data between two sockets without copying it. Only Linux can do that.
+//! Moves data to a socket without copying it. Only Linux can do that.
 
 use tokio::net::TcpStream;
 
@@ -24,6 +24,16 @@ pub fn pass(from: &TcpStream, to: &TcpStream, most: usize) -> Result<Option<Pass
     return_on_linux!(linux::pass(from, to, most));
     let _ = (from, to, most);
     Ok(None)
+}
+
+/// Sends up to `most` bytes from the offset of `file`, and advances it. Returns 0 if the caller must read instead, which also reports the
+/// errors of the file. Cancel safe.
+///
+/// The socket refers to the file's pages, so a receiver on this machine sees writes to the file until it has read the bytes.
+pub async fn send_file(file: &std::fs::File, to: &TcpStream, most: usize) -> std::io::Result<usize> {
+    return_on_linux!(linux::send_file(file, to, most).await);
+    let _ = (file, to, most);
+    Ok(0)
 }
 
 #[cfg(target_os = "linux")]
@@ -56,6 +66,16 @@ mod linux {
         };
         PIPE.set(Some((reader, writer))); // not after an error, which can leave data of this connection in the pipe
         Ok(passed)
+    }
+
+    pub(super) async fn send_file(file: &std::fs::File, to: &TcpStream, most: usize) -> io::Result<usize> {
+        let send = || match rustix::fs::sendfile(to, file, None, most) {
+            Err(Errno::INVAL | Errno::NOSYS | Errno::PERM | Errno::IO | Errno::BADF | Errno::NOMEM | Errno::STALE) => {
+                Ok(0)
+            }
+            sent => Ok(sent?),
+        };
+        to.async_io(Interest::WRITABLE, send).await
     }
 
     /// Moves the `len` bytes in the pipe to `to`. Returns those that the socket does not accept.
