@@ -1,8 +1,11 @@
 //! Processes through `/proc`, pidfds and `prctl`.
 
+use std::collections::BTreeSet;
+use std::io::Read;
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{DirEntryExt, MetadataExt};
 use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
 use std::{fs, io};
 
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
@@ -16,7 +19,11 @@ use super::types::{Entry, Exit, Owner, Tasks};
 
 pub(super) fn ids() -> Option<impl Iterator<Item = Pid>> {
     let all = fs::read_dir("/proc").ok()?.flatten();
-    Some(all.filter_map(|entry| entry.file_name().to_str()?.parse().ok().and_then(Pid::from_raw)))
+    Some(all.filter_map(|directory| pid_of(&directory)))
+}
+
+fn pid_of(directory: &fs::DirEntry) -> Option<Pid> {
+    Pid::from_raw(directory.file_name().to_str()?.parse().ok()?)
 }
 
 pub(super) fn path(pid: Pid, name: &str) -> PathBuf {
@@ -31,6 +38,32 @@ pub(super) fn read(pid: Pid) -> Option<(Entry, Vec<u8>)> {
     Some((Stat::read(pid)?.entry, file(pid, "environ").unwrap_or_default()))
 }
 
+/// Like [`read`] for all processes that are not older than this one. Later calls do not read the older ones again.
+pub(super) fn younger<T>(convert: impl Fn(Entry, &[u8]) -> T) -> Option<Vec<T>> {
+    /// The IDs with the inodes of their directories. A process that reuses an ID gets a new inode.
+    static OLDER: Mutex<BTreeSet<(i32, u64)>> = Mutex::new(BTreeSet::new());
+    /// The kernel's inode for a directory that it could not create.
+    const UNKNOWN: u64 = 1;
+    let mut older = OLDER.lock().unwrap_or_else(PoisonError::into_inner);
+    let own_start = Stat::read(getpid()).map_or(0, |own| own.entry.start_time);
+    let (mut still_older, mut found) = (Vec::new(), Vec::new());
+    for directory in fs::read_dir("/proc").ok()?.flatten() {
+        let Some(pid) = pid_of(&directory) else { continue };
+        let id = (pid.as_raw_pid(), directory.ino());
+        if id.1 != UNKNOWN && older.contains(&id) {
+            still_older.push(id);
+        } else if let Some(Stat { entry, .. }) = Stat::read(pid) {
+            if entry.start_time < own_start {
+                still_older.push(id);
+            } else {
+                found.push(convert(entry, &file(pid, "environ").unwrap_or_default()));
+            }
+        }
+    }
+    *older = still_older.into_iter().collect();
+    Some(found)
+}
+
 struct Stat {
     entry: Entry,
     /// The foreground process group of the controlling terminal, or -1.
@@ -39,7 +72,10 @@ struct Stat {
 
 impl Stat {
     fn read(pid: Pid) -> Option<Self> {
-        Self::parse(pid, &file(pid, "stat")?)
+        // One read returns the whole line.
+        let mut stat = [0; 2048];
+        let length = fs::File::open(path(pid, "stat")).and_then(|mut file| file.read(&mut stat)).ok()?;
+        Self::parse(pid, &stat[..length])
     }
 
     /// Parses `/proc/PID/stat` (proc(5)). The process name is in parentheses and can contain any character. The fields after the name begin

@@ -34,6 +34,18 @@ pub fn list<T>(convert: impl Fn(Entry, &[u8]) -> T) -> Option<Vec<T>> {
     portable::list(convert)
 }
 
+/// Like [`list`], but may omit the processes that are older than this one, and so cannot be its descendants.
+pub fn list_younger<T>(convert: impl Fn(Entry, &[u8]) -> T) -> Option<Vec<T>> {
+    return_with_proc!(linux::younger(convert));
+    portable::list(convert)
+}
+
+/// Returns true if this process has a child, even one that has exited.
+pub fn has_children() -> bool {
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    !matches!(waitid(WaitId::All, options), Err(rustix::io::Errno::CHILD))
+}
+
 /// Returns a live process, and its environment with a NUL after each variable.
 ///
 /// The environment is empty for a process of another user. macOS also hides that of Apple's own programs, such as `/bin/sh`

@@ -73,8 +73,9 @@ pub fn adopt_orphans() -> bool {
     if netbelt_os::is_portable() {
         return false;
     }
-    let Some(all) = family::processes(Instant::now()) else { return false };
-    family::descendants(&all, getpid()).is_empty() && os::adopt_orphans().unwrap_or(false)
+    let has_live_children =
+        || family::processes(Instant::now()).is_none_or(|all| !family::descendants(&all, getpid()).is_empty());
+    os::has_list() && !(os::has_children() && has_live_children()) && os::adopt_orphans().unwrap_or(false)
 }
 
 pub struct GuardedCommand {
@@ -263,6 +264,9 @@ impl GuardedCommand {
                 self.family.terminate(kill_at).await;
                 deadline = Instant::now() + GUARD_TIMEOUT;
             }
+        }
+        if self.exit.is_some() && self.family.roots.contains(&getpid()) {
+            let _ = self.guard.kill(); // it would only repeat the scans, and this process reaps its children
         }
         drop((self.write, self.lines));
         if timeout_at(deadline, self.guard_exit.exited()).await.is_err() {
