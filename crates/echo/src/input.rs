@@ -1,6 +1,6 @@
 //! Reads the messages of a client from stdin.
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, Read, Seek};
 use std::os::fd::AsFd;
 
@@ -33,7 +33,7 @@ pub(crate) struct Head {
 impl Head {
     fn of_stdin(holds_thread: oneshot::Sender<()>) -> Option<Self> {
         let mut file = File::from(io::stdin().as_fd().try_clone_to_owned().ok()?);
-        let size = file.metadata().ok().filter(|metadata| metadata.is_file())?.len();
+        let size = file.metadata().ok().filter(Metadata::is_file)?.len();
         let left = size.checked_sub(file.stream_position().ok()? + COPIED_TAIL)?;
         Some(Self { file, left, _holds_thread: holds_thread })
     }

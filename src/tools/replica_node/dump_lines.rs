@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::io::{BufRead, BufReader, BufWriter, Read, Seek, Write};
+use std::io::{BufRead, BufReader, BufWriter, IntoInnerError, Read, Seek, Write};
 use std::path::Path;
 
 use tempfile::SpooledTempFile;
@@ -96,7 +96,7 @@ impl Dump {
 
     /// Returns the newest line of each key.
     pub(super) fn into_lines(self) -> Result<impl Iterator<Item = Result<Vec<u8>, Failure>>, Failure> {
-        let mut spool = self.spool.into_inner().map_err(|error| error.into_error()).or_local(|| SPOOL_FAILED)?;
+        let mut spool = self.spool.into_inner().map_err(IntoInnerError::into_error).or_local(|| SPOOL_FAILED)?;
         spool.rewind().or_local(|| SPOOL_FAILED)?;
         let lines = BufReader::with_capacity(64 << 10, spool).split(b'\n').zip(self.is_newest);
         Ok(lines

@@ -127,7 +127,7 @@ mod tests {
     fn large_term_widens_its_column_in_a_pipe() {
         let mut table = table("n1", "ok");
         table.rows[0].0[1] = "31991026".into();
-        assert_eq!(table.lines(None)[..2], ["NODE         TERM HEALTH", "n1       31991026 ok"]);
+        assert_eq!(table.lines(None)[..2], ["NODE         TERM  HEALTH", "n1       31991026  ok"]);
     }
 
     #[test]

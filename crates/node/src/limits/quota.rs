@@ -116,6 +116,13 @@ impl Quota {
                 size(default)
             );
         }
+        if let Some((given, volume)) = given.zip(volume).filter(|(given, volume)| given / 2 > data_on_volume(*volume)) {
+            tracing::warn!(
+                "{} of data can fill the volume of this node, which is enough for {}",
+                size(given),
+                size(data_on_volume(volume))
+            );
+        }
         let file = dir.join(LIMITS);
         let peers = parse_peers(&fs::read_to_string(&file).unwrap_or_default());
         Self {

@@ -73,7 +73,7 @@ impl Parts {
         let mut chunk = BytesMut::with_capacity(number.size() + bytes.size());
         number.put(&mut chunk);
         bytes.put(&mut chunk);
-        self.memory = memory;
+        (self.memory, self.bytes) = (memory, self.bytes + chunk.len() as u64);
         self.chunks.insert(number, chunk.freeze()).is_none()
     }
 

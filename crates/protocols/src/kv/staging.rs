@@ -142,6 +142,8 @@ pub(super) struct Parts {
     /// Exceeds the length of `chunks` only while a snapshot is read.
     pub(super) count: u64,
     pub(super) memory: u64,
+    /// The total size of `chunks`.
+    pub(super) bytes: u64,
 }
 
 impl Staging {
@@ -186,9 +188,9 @@ impl Staging {
         self.open().into_iter().flat_map(|staged| staged.parts.chunks.values().cloned())
     }
 
-    /// Returns an upper bound on the size of the parts.
-    pub(super) fn memory(&self) -> u64 {
-        self.open().map_or(0, |staged| staged.parts.memory)
+    /// Returns the size of the parts in a snapshot.
+    pub(super) fn bytes(&self) -> u64 {
+        self.open().map_or(0, |staged| staged.parts.bytes)
     }
 
     /// Returns true if a snapshot has announced further parts.

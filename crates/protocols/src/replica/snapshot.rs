@@ -161,16 +161,21 @@ impl Replica {
         self.log.bytes_after(offset) + self.log.last().offset.since(offset) * ENTRY_MEMORY
     }
 
-    /// Returns the memory of the uncommitted entries, and of the writes that wait until the leader's term is known.
-    pub(super) fn uncommitted_memory(&self) -> u64 {
+    /// Returns the size of the uncommitted entries, and of the writes that wait until the leader's term is known. Each also counts
+    /// `overhead`.
+    pub(super) fn uncommitted_bytes(&self, overhead: u64) -> u64 {
         let held = if let Role::Leader(leader) = &self.role
             && !self.is_term_known()
         {
-            leader.proposals.iter().map(|(_, request)| request.as_bytes().len() as u64 + ENTRY_MEMORY).sum()
+            leader.proposals.iter().map(|(_, request)| request.as_bytes().len() as u64 + overhead).sum()
         } else {
             0
         };
-        held + self.memory_after(self.commit)
+        held + self.log.bytes_after(self.commit) + self.log.last().offset.since(self.commit) * overhead
+    }
+
+    pub(super) fn uncommitted_memory(&self) -> u64 {
+        self.uncommitted_bytes(ENTRY_MEMORY)
     }
 
     /// Returns the memory that the log uses, including the old values that are kept for rollbacks.

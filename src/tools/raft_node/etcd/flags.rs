@@ -92,7 +92,11 @@ pub(super) const TABLE: &[Row] = &[
     value("peer-cert-allowed-hostname", ["LIST", "", "A peer's certificate must be valid for one of these hosts"], KEY),
     value(
         "quota-backend-bytes",
-        ["BYTES", "", "Limit of the data [default and maximum: about a quarter of the memory]"],
+        [
+            "BYTES",
+            "",
+            "Limit of the data [maximum: about a quarter of the memory; default: that, and a tenth of the volume]",
+        ],
         "instead of this flag of etcd, use --max-data SIZE",
     ),
     value(

@@ -121,6 +121,10 @@ impl Refusal {
         self
     }
 
+    pub(crate) fn status(&self) -> StatusCode {
+        self.0.status()
+    }
+
     /// Returns the status and the message.
     pub(crate) fn into_parts(self) -> (StatusCode, String) {
         let (head, mut body) = self.0.into_parts();

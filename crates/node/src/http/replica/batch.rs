@@ -62,10 +62,15 @@ pub(super) async fn write(node: &ReplicaApi, request: Request<Incoming>) -> Resu
     if let Some(min) = number(&parameters, "min-version", "a version")? {
         skip_versions(node, min, term, &parameters).await?;
     }
-    let answers: Vec<_> =
-        writes.into_iter().map(|request| node.request(Ask::Write { request, term }, timeout)).collect();
-    for answer in answers {
-        match answer.await? {
+    let send = |write: &EncodedRequest| node.request(Ask::Write { request: write.clone(), term }, timeout);
+    let answers: Vec<_> = writes.iter().map(send).collect();
+    for (write, answer) in writes.iter().zip(answers) {
+        let answer = match answer.await {
+            // Near the limit of the data, the earlier lines have taken the room while they were in flight.
+            Err(refusal) if refusal.status() == StatusCode::SERVICE_UNAVAILABLE => Box::pin(send(write)).await?,
+            answer => answer?,
+        };
+        match answer {
             Answer::Written { outcome: Outcome::Set { .. }, .. } => counts.written += 1,
             Answer::Written { outcome: Outcome::Deleted { .. }, .. } => counts.deleted += 1,
             _ => counts.kept += 1,

@@ -21,6 +21,17 @@ fn uncommitted_writes_count_with_their_overhead() {
 }
 
 #[test]
+fn writes_in_flight_count_against_the_limit_of_the_data() {
+    let mut node = leader(Config { replication: Replication::Sync, min_replicas: 0, ..config(1) });
+    node.machine.set_limits(Limits { data_on_disk: 35_000, ..Limits::default() });
+    let accepted = (0..9).position(|id| {
+        let effects = node.ask(id, Ask::Write { request: request(&id.to_string(), &"1".repeat(10_000)), term: None });
+        answers(&effects) == [Err(RequestError::Overloaded)]
+    });
+    assert_eq!(accepted, Some(3));
+}
+
+#[test]
 fn snapshot_is_written_faster_if_the_log_grows_fast() {
     let value = "x".repeat(300_000); // one chunk for each key
     let chunks_after = |writes| {
