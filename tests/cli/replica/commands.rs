@@ -71,6 +71,28 @@ fn rolled_back_writes_can_be_restored() {
 }
 
 #[test]
+fn restore_of_many_batches_writes_the_newest_value_of_each_key_and_checks_sizes_first() {
+    let (node, dir) = single_node();
+    let (addr, file) = (node.addr.to_string(), dir.path().join("dump"));
+    let lines =
+        |value: u8| String::from_iter((0..2500).map(|key| format!("{{\"key\":\"{key:04}\",\"value\":{value}}}\n")));
+    let restore = ["restore", &addr, file.to_str().unwrap()];
+    let large = json!({ "key": "k", "value": "v".repeat(1 << 20) });
+    for (last, why) in [(large, "a value has at most"), (json!({ "key": "k".repeat(1025), "value": 1 }), "a key has")] {
+        fs::write(&file, format!("{}{last}", lines(1))).unwrap();
+        replica(&restore).expect(1).expect_stderr(&["line 2501", why]);
+    }
+    fs::write(&file, lines(1) + &lines(2)).unwrap();
+    assert_eq!(replica(&restore).expect(0).stdout, "2500 keys written\n");
+    assert!(replica(&["dump", &addr]).expect(0).stdout == lines(2));
+    let post = |body: &str| crate::common::http::send_request(node.addr, "POST", "/keys", body).unwrap();
+    post(&lines(3)).expect(413);
+    assert!(post("{\"key\":\"0000\",\"value\":3}\n{\"key\":\"a\"}").expect(400).error().starts_with("line 2"));
+    assert_eq!(post(r#"{"key":"0001","deleted":true}"#).json(), json!({ "written": 0, "deleted": 1, "kept": 0 }));
+    assert_eq!(super::get(&node, "/key/0000").json()["value"], 2);
+}
+
+#[test]
 fn data_can_be_dumped_through_follower() {
     let mut replicas = Replicas::of_three(&[]);
     let leader = replicas.put_at_leader("a", "1");

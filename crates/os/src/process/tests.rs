@@ -19,6 +19,21 @@ fn shell() -> Child {
 }
 
 #[test]
+fn repeated_list_of_younger_processes_has_each_new_child() {
+    for _ in (0..3).filter(|_| has_list()) {
+        let mut child = shell();
+        let all = list_younger(|entry, variables| (entry.pid, variables.to_vec())).unwrap();
+        assert!(
+            has_children()
+                && all
+                    .iter()
+                    .any(|(pid, its)| *pid == Pid::from_child(&child) && (its == b"A=b\0" || !crate::IS_LINUX))
+        );
+        child.kill().and_then(|()| child.wait()).unwrap();
+    }
+}
+
+#[test]
 fn portable_list_describes_a_child_and_omits_its_zombie() {
     if !has_list() {
         return assert_eq!(list(|entry, _| entry), None);
