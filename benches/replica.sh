@@ -1,9 +1,10 @@
 #!/bin/sh
-# Compares the write rates and the memory of replica-node and Redis. Each has a leader and one follower, and the leader calls fdatasync
+# Compares the write rates and the memory of replica-node and Redis. Each has a leader and its followers, and the leader calls fdatasync
 # before it acknowledges (Redis: `appendfsync always`).
 #
 # For Redis, `async` means SET, and `semi-sync` means SET followed by WAIT 1. WAIT does not wait for the follower's disk; replica-node does.
-# Environment: see lib.sh; MODES (async semi-sync); CLIENTS (1 64); SECONDS_EACH (6, so that each run includes a hash); VALUE, in bytes (256)
+# Environment: see lib.sh; MODES (async semi-sync); CLIENTS (1 64); SECONDS_EACH (6, so that each run includes a hash); VALUE, in bytes (256);
+# NODES (2; up to 3, of which a majority is the leader and one follower)
 set -eu
 
 name=replica.sh
@@ -13,16 +14,18 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 need curl jq
 find_tools replica-node
 find_load
+nodes=${NODES:-2}
 
-has_follower() { [ "$(curl -sf "http://127.0.0.1:$port/status" | jq '[.lag[] | select(.inSync)] | length')" = 1 ]; }
+has_follower() { [ "$(curl -sf "http://127.0.0.1:$port/status" | jq '[.lag[] | select(.inSync)] | length')" = $((nodes - 1)) ]; }
 # A new replica is listed as online before it receives writes, so wait until it acknowledges one.
-has_replica() { [ "$(printf 'SET ready 1\nWAIT 1 100\n' | redis-cli -p "$port" | tail -n 1)" = 1 ]; }
+has_replica() { [ "$(printf 'SET ready 1\nWAIT %s 100\n' $((nodes - 1)) | redis-cli -p "$port" | tail -n 1)" = $((nodes - 1)) ]; }
 
 start_replica() {
-    for number in 1 2; do
-        other=$((3 - number))
-        spawn "$(executable "$server")" --id "n$number" --listen "127.0.0.1:$((port + number - 1))" \
-            --peer "n$other=127.0.0.1:$((port + other - 1))" --rule vote --replication "$mode" --data-dir "$dir/data/$number"
+    for number in $(seq "$nodes"); do
+        set --
+        for other in $(seq "$nodes"); do [ "$other" = "$number" ] || set -- "$@" --peer "n$other=127.0.0.1:$((port + other - 1))"; done
+        spawn "$(executable "$server")" --id "n$number" --listen "127.0.0.1:$((port + number - 1))" "$@" \
+            --rule vote --replication "$mode" --data-dir "$dir/data/$number"
     done
     await curl -sf "http://127.0.0.1:$port/leader"
     await has_follower
@@ -32,7 +35,9 @@ start_redis() {
     set -- --bind 127.0.0.1 --save '' --appendonly yes --appendfsync always --repl-diskless-sync-delay 0
     spawn redis-server --port "$port" --dir "$dir/data/1" "$@"
     await redis-cli -p "$port" ping
-    spawn redis-server --port $((port + 1)) --dir "$dir/data/2" "$@" --replicaof 127.0.0.1 "$port"
+    for number in $(seq 2 "$nodes"); do
+        spawn redis-server --port $((port + number - 1)) --dir "$dir/data/$number" "$@" --replicaof 127.0.0.1 "$port"
+    done
     await has_replica
     program=Redis protocol=redis
     [ "$mode" = async ] || protocol=redis-wait
@@ -59,7 +64,7 @@ for round in $(seq "$rounds"); do
     for mode in ${MODES:-async semi-sync}; do
         # shellcheck disable=SC2086  # one word for each server
         for server in $(in_order "$round" $servers); do
-            mkdir -p "$dir/data/1" "$dir/data/2"
+            mkdir -p "$dir/data/1" "$dir/data/2" "$dir/data/3"
             if [ "$server" = redis ]; then start_redis; else start_replica; fi
             for clients in ${CLIENTS:-1 64}; do
                 record_writes "$mode, clients: $clients" "$program" \

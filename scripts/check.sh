@@ -94,8 +94,9 @@ group_lints() {
         set -- "$@" "find . \( -name target -o -name node_modules \) -prune -o -name '*.sh' -exec shellcheck -x .ci/run .ci/install {} +"
     ! can_run actionlint || set -- "$@" 'actionlint .github/workflows/*.yml'
     ! can_run ruff || set -- "$@" 'ruff check --no-cache benches scripts tests'
-    ! can_run mypy || set -- "$@" 'mypy --strict --ignore-missing-imports --cache-dir /dev/null benches/backup.py benches/floating_address.py \
-        benches/libtorrent_node.py benches/memory.py benches/network.py benches/soak.py benches/store.py scripts/*.py scripts/*/*.py' \
+    ! can_run mypy || set -- "$@" 'mypy --strict --ignore-missing-imports --cache-dir /dev/null benches/backup.py benches/commands.py \
+        benches/floating_address.py benches/libtorrent_node.py benches/memory.py benches/network.py benches/soak.py benches/store.py \
+        scripts/*.py scripts/*/*.py' \
         'mypy --strict --cache-dir /dev/null tests/etcd/processes.py tests/lives/*.py'
     ! can_run python3 || scripts/generate/chart.py | cmp - docs/pictures/ratios.svg ||
         fail "the chart is outdated: run scripts/generate/chart.py >docs/pictures/ratios.svg"
