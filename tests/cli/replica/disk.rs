@@ -67,7 +67,7 @@ fn node_halts_without_data_loss_when_disk_is_full() {
     get(&node, "/replica").expect(503);
     get(&node, "/metrics").expect(200);
     assert_eq!(node.stop().code(), Some(0), "a node that stands still can be stopped");
-    mount.resize("64m");
+    mount.resize("256m");
     let node = Server::start(command_in(&mount.0, &[]));
     wait_leader(&node);
     for number in 0..acknowledged {

@@ -65,9 +65,11 @@ fn write_to_a_replaced_file_is_found_although_no_path_has_changed() {
 #[ignore = "slow"]
 fn old_versions_expire_between_unchanged_peers() {
     let site = Site::new();
-    site.shell("mkdir a; echo old | tee a/gone a/stays; echo other >a/stays");
-    site.once("a", "./b").expect(0);
+    site.shell("mkdir a; echo old >a/gone; echo other >a/stays");
+    site.run("once a --with ./b --keep 5s").expect(0);
     site.shell("rm a/gone");
+    site.run("once a --with ./b --keep 5s").expect(0);
+    site.shell("grep -r old b/.sync/chunks");
     eventually("the old version to expire", || {
         site.run("once a --with ./b --keep 5s").expect(0);
         site.shell("grep -rl old b/.sync/chunks || true").is_empty().then_some(()).ok_or("it is kept")

@@ -8,10 +8,10 @@ fn check(seed: u64) -> Report {
     run(seed).unwrap_or_else(|why| panic!("{why} (restores, seed {seed})"))
 }
 
-/// The seed finds `restored_reads_before_match`.
+/// The seeds find `restored_reuses_term` and `restored_reads_before_match`.
 #[test]
 fn chosen_seeds_of_restore_simulation_are_safe() {
-    let reports = [44].map(check);
+    let reports = [3, 18].map(check);
     assert!(reports.iter().all(|report| report.contradicted > 0 && report.reads > 0), "{reports:?}");
 }
 
