@@ -10,7 +10,18 @@ use serde_json::json;
 
 use super::{Alone, post};
 use crate::common::cluster::Cluster;
+use crate::common::http::Http;
 use crate::common::{Process, eventually, raft_ctl, run, run_with};
+
+#[test]
+fn list_of_keys_transfers_no_values() {
+    let alone = Alone::start(&[]);
+    alone.prints("set a value");
+    let mut connection = Http::connect(alone.node.addr).unwrap();
+    let page = connection.request("GET", "/kv", &["Prefer: return=minimal"], b"").unwrap().json();
+    assert_eq!(page["items"], json!([{ "key": "a", "value": "", "version": 1 }]));
+    assert_eq!([alone.prints("list --keys"), alone.prints("list")], ["a\n", "a\tvalue\n"]);
+}
 
 #[test]
 fn lease_is_granted_shown_and_revoked() {
