@@ -62,14 +62,14 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
     let result = interruptible(work).await.and(unread);
     let [written, deleted, kept] = counts.each_ref().map(|count| count.load(Ordering::Relaxed));
     let done = written + deleted + kept;
-    let remedy = format!(". {done} of {total} keys are done; run the command again");
+    let remedy = format!(". At least {done} of {total} keys are done; run the command again");
     let interrupted = matches!(result, Err(Failure { kind: Kind::Interrupted { .. }, .. }));
     let summary =
         json!({ "event": "summary", "written": written, "deleted": deleted, "kept": kept, "interrupted": interrupted });
     if interrupted && output.is_json() {
         output.line(&summary.to_string())?;
     }
-    result.map_err(|failure| if done == 0 { failure } else { failure.remedy(remedy) })?;
+    result.map_err(|failure| if done == 0 && failure.kind != Kind::No { failure } else { failure.remedy(remedy) })?;
     output.result(&summary, || {
         let deleted = if deleted == 0 { String::new() } else { format!(", {deleted} deleted") };
         let kept = if kept == 0 { String::new() } else { format!(", {kept} kept (--force replaces existing keys)") };

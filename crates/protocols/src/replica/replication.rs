@@ -31,6 +31,7 @@ impl Replica {
         }
         let Role::Leader(leader) = &mut self.role else { return };
         let proposals = std::mem::take(&mut leader.proposals);
+        leader.proposed_bytes = 0;
         let mut offset = self.log.last().offset;
         let mut payloads = Vec::with_capacity(proposals.len());
         for (id, request) in proposals {

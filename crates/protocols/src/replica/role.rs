@@ -93,6 +93,8 @@ pub(super) struct Leader {
     pub(super) followers: BTreeMap<NodeId, Progress>,
     /// Queued writes that are not in the log yet.
     pub(super) proposals: Vec<(RequestId, EncodedRequest)>,
+    /// The size of `proposals`.
+    pub(super) proposed_bytes: u64,
     /// Writes that are in the log but not yet acknowledged.
     pub(super) writes: BTreeMap<Offset, RequestId>,
     pub(super) transfer: Option<Transfer>,

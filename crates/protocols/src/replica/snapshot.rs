@@ -161,17 +161,13 @@ impl Replica {
         self.log.bytes_after(offset) + self.log.last().offset.since(offset) * ENTRY_MEMORY
     }
 
-    /// Returns the size of the uncommitted entries, and of the writes that wait until the leader's term is known. Each also counts
-    /// `overhead`.
+    /// Returns the size of the uncommitted entries, and of the writes that wait for the log. Each also counts `overhead`.
     pub(super) fn uncommitted_bytes(&self, overhead: u64) -> u64 {
-        let held = if let Role::Leader(leader) = &self.role
-            && !self.is_term_known()
-        {
-            leader.proposals.iter().map(|(_, request)| request.as_bytes().len() as u64 + overhead).sum()
-        } else {
-            0
+        let waiting = match &self.role {
+            Role::Leader(leader) => leader.proposed_bytes + leader.proposals.len() as u64 * overhead,
+            Role::Follower(_) | Role::Candidate(_) => 0,
         };
-        held + self.log.bytes_after(self.commit) + self.log.last().offset.since(self.commit) * overhead
+        waiting + self.log.bytes_after(self.commit) + self.log.last().offset.since(self.commit) * overhead
     }
 
     pub(super) fn uncommitted_memory(&self) -> u64 {

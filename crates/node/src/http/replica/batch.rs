@@ -1,4 +1,4 @@
-//! `POST /keys` writes the lines of a dump. Each line is a write of its own, so an error can leave some of them applied.
+//! `POST /keys` writes the lines of a dump. Each line is a write of its own, in any order, so an error can leave some of them applied.
 
 use std::borrow::Cow;
 

@@ -26,6 +26,9 @@ fn writes_in_flight_count_against_the_limit_of_the_data() {
     node.machine.set_limits(Limits { data_on_disk: 35_000, ..Limits::default() });
     let accepted = (0..9).position(|id| {
         let effects = node.ask(id, Ask::Write { request: request(&id.to_string(), &"1".repeat(10_000)), term: None });
+        if id == 0 {
+            node.fire(Timer::Flush); // the first write waits in the log, and the others for it
+        }
         answers(&effects) == [Err(RequestError::Overloaded)]
     });
     assert_eq!(accepted, Some(3));
