@@ -27,7 +27,7 @@ fn unchanged_peers_start_no_engine_but_each_change_does() {
         ("mv b/d b/e", "test -f a/e/f"),
         ("chmod 710 a/d", "ls -ld b/d | grep drwx--x---"),
         ("rm b/d/f", "test ! -e a/d/f"),
-        (": >a/.syncignore", "test -f b/secret"),
+        (": >a/.syncignore", "test -f b/secret -a -f a/d/secret"),
         ("echo elsewhere >b/.sync/boot", "test ! -e b/.sync/boot"),
         ("touch -d tomorrow a/.sync/last-run", "test -f a/.sync/clock-back"),
         ("host/bin/sync-peer once b --with ./c; touch c/new; host/bin/sync-peer once b --with ./c", "test -f a/new"),
@@ -36,6 +36,7 @@ fn unchanged_peers_start_no_engine_but_each_change_does() {
         let site = Site::new();
         site.shell("mkdir -p a/d; echo 1 | tee a/d/f a/secret; echo secret >a/.syncignore");
         site.once("a", "./b").expect(0);
+        site.shell("touch b/d/secret");
         site
     });
     for (site, (change, check)) in sites.iter().zip(cases) {

@@ -73,19 +73,23 @@ impl<W: AsyncWrite + Unpin> Sender<W> {
 pub(super) struct Decompressing<R> {
     from: R,
     decoder: Decoder<'static>,
+    /// True if the decoder may have output without further input. zstd fails after a few calls without progress.
+    has_filled: bool,
 }
 
 impl<R> Decompressing<R> {
     pub(super) fn new(from: R) -> io::Result<Self> {
-        Ok(Self { from, decoder: Decoder::new()? })
+        Ok(Self { from, decoder: Decoder::new()?, has_filled: false })
     }
 }
 
 impl<R: AsyncBufRead + Unpin> AsyncRead for Decompressing<R> {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let Self { from, decoder } = self.get_mut();
-        // The decoder can have output without further input.
-        let mut written = decoder.run_on_buffers(&[], into.initialize_unfilled())?.bytes_written;
+        let Self { from, decoder, has_filled } = self.get_mut();
+        let mut written = 0;
+        if into.remaining() > 0 && std::mem::take(has_filled) {
+            written = decoder.run_on_buffers(&[], into.initialize_unfilled())?.bytes_written;
+        }
         while written == 0 && into.remaining() > 0 {
             let input = ready!(Pin::new(&mut *from).poll_fill_buf(context))?;
             if input.is_empty() {
@@ -96,6 +100,7 @@ impl<R: AsyncBufRead + Unpin> AsyncRead for Decompressing<R> {
             written = status.bytes_written;
         }
         into.advance(written);
+        *has_filled |= written > 0 && into.remaining() == 0;
         Poll::Ready(Ok(()))
     }
 }
