@@ -46,11 +46,9 @@ impl FrameCodec {
         })
     }
 
-    /// Removes all complete lines within the size of one frame at once, with their newlines.
-    pub fn split_lines(&mut self, buffer: &mut BytesMut) -> Option<BytesMut> {
-        let last = memchr::memrchr(b'\n', &buffer[..buffer.len().min(self.max.saturating_add(1))])?;
-        self.scanner = self.scanner.anew();
-        Some(buffer.split_to(last + 1))
+    /// Removes all complete frames at once, with their prefixes or newlines. Also returns their number.
+    pub fn split_frames(&mut self, buffer: &mut BytesMut) -> Result<(BytesMut, u64), FrameError> {
+        self.scanner.whole(buffer).map(|(len, frames)| (buffer.split_to(len), frames))
     }
 
     /// Removes the prefix or the newline from a frame.

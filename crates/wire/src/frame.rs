@@ -127,6 +127,14 @@ impl Scanner {
     /// Fails if the first frame is too large. If a later frame is too large, the next call fails.
     pub fn whole(&mut self, arrived: &[u8]) -> Result<(usize, u64), FrameError> {
         let (mut end, mut frames) = (0, 0);
+        // Within the limit of one line, no line is too large, and counting is much faster than finding each.
+        if self.framing == Framing::Lines
+            && let Some(new) = arrived.get(self.searched..arrived.len().min(self.max))
+            && let Some(last) = memchr::memrchr(b'\n', new)
+        {
+            (end, frames) =
+                (std::mem::take(&mut self.searched) + last + 1, memchr::memchr_iter(b'\n', new).count() as u64);
+        }
         loop {
             match self.first(&arrived[end..]) {
                 Ok(Some(len)) => (end, frames) = (end + len, frames + 1),
