@@ -16,17 +16,13 @@ pub fn with_bytes(mut object: Value, name: &str, bytes: &[u8]) -> Value {
 
 /// Returns the bytes of a field, or `None` if the field is missing or null.
 pub(super) fn optional_bytes(object: &Value, name: &str) -> Result<Option<Bytes>, String> {
-    let invalid = || format!("the field {name} is invalid");
-    match &object[name] {
-        Value::String(text) => return Ok(Some(text.clone().into())),
-        Value::Null => {}
-        _ => return Err(invalid()),
-    }
-    match &object[format!("{name}_base64")] {
-        Value::String(text) => BASE64_STANDARD.decode(text).map(|bytes| Some(bytes.into())).map_err(|_| invalid()),
-        Value::Null => Ok(None),
-        _ => Err(invalid()),
-    }
+    either(name, field(object, name)?, field(object, &format!("{name}_base64"))?)
+}
+
+/// Returns the bytes of the field `name`, which is given as `text` or as `base64`.
+pub(super) fn either(name: &str, text: Option<String>, base64: Option<String>) -> Result<Option<Bytes>, String> {
+    let decode = |text| BASE64_STANDARD.decode(text).map_err(|_| format!("the field {name} is invalid"));
+    Ok(text.map(|text| Ok(text.into_bytes())).or_else(|| base64.map(decode)).transpose()?.map(Bytes::from))
 }
 
 pub(super) fn bytes(object: &Value, name: &str) -> Result<Bytes, String> {

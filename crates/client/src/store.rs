@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::{Method, StatusCode};
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::{Value, json};
 
-use crate::binary::{bytes, field, optional_bytes, with_bytes};
+use crate::binary::{bytes, either, optional_bytes, with_bytes};
 use crate::http::connection::Response;
 use crate::lease::{LeaseId, ttl_text};
 use crate::request::{Request, encoded, parse};
@@ -18,8 +18,7 @@ use netbelt_wire::defaults::MAX_LIST_LIMIT;
 const LIST_ATTEMPTS: usize = 3;
 
 /// A key with its value. Its JSON is that of the HTTP API.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "Value")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Item {
     /// The key, of 1 to 1024 bytes.
@@ -36,11 +35,37 @@ pub struct Item {
     pub writes: Option<u64>,
 }
 
+#[derive(Deserialize)]
+struct ItemJson {
+    key: Option<String>,
+    key_base64: Option<String>,
+    value: Option<String>,
+    value_base64: Option<String>,
+    version: u64,
+    lease: Option<LeaseId>,
+    created: Option<u64>,
+    writes: Option<u64>,
+}
+
+impl ItemJson {
+    fn into_item(self, known_key: Option<Bytes>) -> Result<Item, String> {
+        let Self { key, key_base64, value, value_base64, version, lease, created, writes } = self;
+        let key = known_key.or(either("key", key, key_base64)?).ok_or("the field key is missing")?;
+        let value = either("value", value, value_base64)?.ok_or("the field value is missing")?;
+        Ok(Item { key, value, version, lease, created, writes })
+    }
+}
+
 impl Item {
     /// Takes all fields except the key from `json`.
     pub(super) fn of(key: Bytes, json: &Value) -> Result<Self, String> {
-        let (value, version, lease) = (bytes(json, "value")?, field(json, "version")?, field(json, "lease")?);
-        Ok(Self { key, value, version, lease, created: field(json, "created")?, writes: field(json, "writes")? })
+        ItemJson::deserialize(json).map_err(|error| error.to_string())?.into_item(Some(key))
+    }
+}
+
+impl<'de> Deserialize<'de> for Item {
+    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
+        ItemJson::deserialize(json)?.into_item(None).map_err(de::Error::custom)
     }
 }
 
@@ -48,7 +73,7 @@ impl TryFrom<Value> for Item {
     type Error = String;
 
     fn try_from(json: Value) -> Result<Self, String> {
-        Self::of(bytes(&json, "key")?, &json)
+        Self::deserialize(json).map_err(|error| error.to_string())
     }
 }
 
@@ -67,8 +92,7 @@ impl Serialize for Item {
 }
 
 /// A listing, or a part of it.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(try_from = "Value")]
+#[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Page {
     /// The items, sorted by key.
@@ -80,15 +104,25 @@ pub struct Page {
     pub version: Option<u64>,
 }
 
+impl<'de> Deserialize<'de> for Page {
+    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
+        #[derive(Deserialize)]
+        struct PageJson {
+            items: Vec<Item>,
+            next: Option<String>,
+            next_base64: Option<String>,
+            version: Option<u64>,
+        }
+        let PageJson { items, next, next_base64, version } = PageJson::deserialize(json)?;
+        Ok(Self { items, next: either("next", next, next_base64).map_err(de::Error::custom)?, version })
+    }
+}
+
 impl TryFrom<Value> for Page {
     type Error = String;
 
-    fn try_from(mut json: Value) -> Result<Self, String> {
-        let (next, version) = (optional_bytes(&json, "next")?, field(&json, "version")?);
-        let Some(Value::Array(items)) = json.get_mut("items").map(Value::take) else {
-            return Err("the field items is missing".to_owned());
-        };
-        Ok(Self { items: items.into_iter().map(Item::try_from).collect::<Result<_, _>>()?, next, version })
+    fn try_from(json: Value) -> Result<Self, String> {
+        Self::deserialize(json).map_err(|error| error.to_string())
     }
 }
 
