@@ -265,7 +265,8 @@ impl GuardedCommand {
                 deadline = Instant::now() + GUARD_TIMEOUT;
             }
         }
-        if self.exit.is_some() && self.family.roots.contains(&getpid()) {
+        let adopts = self.family.roots.contains(&getpid());
+        if self.exit.is_some() && adopts {
             let _ = self.guard.kill(); // it would only repeat the scans, and this process reaps its children
         }
         drop((self.write, self.lines));
@@ -277,7 +278,18 @@ impl GuardedCommand {
         }
         let _ = self.guard.wait(); // does not block, because the guard has exited
         // Reap the adopted orphans. This must follow the wait for the guard, because it reaps every child that has exited.
-        while let Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {}
+        let reap = || {
+            while let Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) = waitpid(None, Some(WaitPidFlag::WNOHANG))
+            {
+            }
+        };
+        reap();
+        // Scans can miss a daemon that keeps forking, but it has become a child of this process.
+        if adopts && os::has_children() {
+            self.family.group = None;
+            self.family.terminate(kill_at).await;
+            reap();
+        }
         self.exit
     }
 }
