@@ -309,6 +309,10 @@ impl Inputs {
                 return None;
             }
             match self.next_row()? {
+                Ok(Input::Values(row)) if self.others.is_empty() => {
+                    self.position = self.seen.map(|seen| seen - 1);
+                    return Some(Ok(Input::Values(row)));
+                }
                 Ok(Input::Values(row)) => self.row = row,
                 other => return Some(other),
             }
@@ -337,20 +341,22 @@ impl Iterator for Inputs {
 
     fn next(&mut self) -> Option<Self::Item> {
         let first = self.pending.pop_front().or_else(|| self.next_combination())?;
-        let Ok(Input::Values(values)) = first else { return Some(first) };
+        let Ok(Input::Values(mut values)) = first else { return Some(first) };
         match self.layout.lines {
             0 => return Some(Ok(Input::Values(Vec::new()))),
             1 => return Some(Ok(Input::Values(values))),
             _ => {}
         }
-        let (mut bytes, mut count, mut rows) = (size(&values), values.len(), vec![values]);
-        while rows.len() < self.layout.lines {
+        // `ends` has the number of values up to each row.
+        let (mut bytes, mut ends) = (size(&values), vec![values.len()]);
+        while ends.len() < self.layout.lines {
             match self.pending.pop_front().or_else(|| self.next_combination()) {
-                Some(Ok(Input::Values(more)))
-                    if bytes + size(&more) <= MAX_LINES_BYTES && count + more.len() <= self.max_values =>
+                Some(Ok(Input::Values(mut more)))
+                    if bytes + size(&more) <= MAX_LINES_BYTES && values.len() + more.len() <= self.max_values =>
                 {
-                    (bytes, count) = (bytes + size(&more), count + more.len());
-                    rows.push(more);
+                    bytes += size(&more);
+                    values.append(&mut more);
+                    ends.push(values.len());
                 }
                 Some(other) => {
                     self.pending.push_front(other);
@@ -360,14 +366,16 @@ impl Iterator for Inputs {
                     // A terminal would deliver more lines after its end of file.
                     self.combinations = 0;
                     if self.spread > 1 {
-                        self.layout.lines = rows.len().div_ceil(std::mem::replace(&mut self.spread, 1));
-                        self.pending.extend(rows.drain(self.layout.lines..).map(|row| Ok(Input::Values(row))));
+                        self.layout.lines = ends.len().div_ceil(std::mem::replace(&mut self.spread, 1));
+                        for start in ends[self.layout.lines - 1..ends.len() - 1].iter().rev() {
+                            self.pending.push_front(Ok(Input::Values(values.drain(*start..).collect())));
+                        }
                     }
                     break;
                 }
             }
         }
-        Some(Ok(Input::Values(rows.into_iter().flatten().collect())))
+        Some(Ok(Input::Values(values)))
     }
 }
 
