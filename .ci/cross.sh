@@ -1,5 +1,6 @@
 #!/bin/sh
 # Installs a toolchain for scripts/play.sh and scripts/macos.sh in target/ci-cross, unless the machine's toolchain has their targets.
+# conda-forge lags behind our rust-version, so those scripts ignore it with this toolchain.
 set -eu
 cd "$(dirname "$0")/.."
 wasm=wasm32-unknown-unknown macos=aarch64-apple-darwin version=1.96.0

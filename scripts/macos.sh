@@ -93,11 +93,12 @@ PATH=${MACOS_TOOLCHAIN:+$MACOS_TOOLCHAIN:}$PATH
 need_cargo
 cd "$root"
 has_target() { [ -d "$(rustc --print target-libdir --target $target)" ]; }
-has_target || PATH=$root/target/ci-cross/bin:$PATH # from .ci/cross.sh
+any_version=''
+has_target || PATH=$root/target/ci-cross/bin:$PATH any_version=yes # from .ci/cross.sh
 has_target || lacks "run rustup target add $target"
 mkdir -p "$sdk"
 export SDKROOT="$sdk" MACOSX_DEPLOYMENT_TARGET=11.0 CARGO_TARGET_AARCH64_APPLE_DARWIN_LINKER=rust-lld
-set -- --locked --features nats --target $target "$@"
+set -- --locked ${any_version:+--ignore-rust-version} --features nats --target $target "$@"
 
 if [ "$action" = check ]; then
     # A check links nothing, so the C code of the dependencies need not be compiled. A build must not reuse the result.

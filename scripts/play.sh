@@ -38,12 +38,14 @@ PATH=${WASM_TOOLCHAIN:+$WASM_TOOLCHAIN:}$PATH
 need gzip base64
 need_cargo
 has_target() { [ -d "$(rustc --print target-libdir --target $target)" ]; }
-has_target || PATH=$root/target/ci-cross/bin:$PATH # from .ci/cross.sh
+any_version=''
+has_target || PATH=$root/target/ci-cross/bin:$PATH any_version=yes # from .ci/cross.sh
 if ! has_target; then
     echo "no HTML file of netsim play: run rustup target add $target" >&2
     exit 3
 fi
-cargo build --manifest-path "$root/wasm/Cargo.toml" --target-dir "$root/target/wasm" --target $target --release --locked --quiet
+cargo build --manifest-path "$root/wasm/Cargo.toml" --target-dir "$root/target/wasm" --target $target --release --locked --quiet \
+    ${any_version:+--ignore-rust-version}
 
 while IFS= read -r line; do
     file=${line#'/* '}

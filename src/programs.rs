@@ -46,7 +46,6 @@ programs! {
 
 /// Runs the tool that the program's name or else its first argument after the common options names.
 #[doc(hidden)]
-#[must_use]
 pub fn netbelt() -> ExitCode {
     let mut words = command::arguments();
     let called = words.next().unwrap_or_default();

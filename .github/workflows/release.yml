@@ -24,7 +24,7 @@ jobs:
     timeout-minutes: 150
     container:
       # The packages need the glibc of this image.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -51,7 +51,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 20
     # Debian 12 has only etcdctl 3.4. The runner shares its Docker engine with this container.
-    container: rust:1.95-trixie
+    container: rust:1.100-trixie
     steps:
       - uses: actions/checkout@v5
       - uses: actions/download-artifact@v5

@@ -66,7 +66,7 @@ pub(crate) enum InputError {
 pub(crate) fn start(framing: Framing, max_frame: usize, is_opaque: bool) -> Result<Input, InputError> {
     let ((messages, queue), (fail, failed)) = (mpsc::channel(STDIN_QUEUE), oneshot::channel());
     let (holds_thread, held) = oneshot::channel();
-    let head = Some(holds_thread).filter(|_| is_opaque).and_then(Head::of_stdin);
+    let head = is_opaque.then_some(holds_thread).and_then(Head::of_stdin);
     threads::spawn("stdin", move || {
         drop(held.blocking_recv());
         let send = |bytes| messages.blocking_send(bytes).is_ok();

@@ -42,8 +42,8 @@ impl Stamp {
         bytes[7] = if self.is_end { 2 } else { 1 };
         let fields =
             [self.run, self.number, nanoseconds(self.at), nanoseconds(self.since), self.machine.unwrap_or_default()];
-        for (slot, field) in bytes[8..].chunks_exact_mut(8).zip(fields) {
-            slot.copy_from_slice(&field.to_be_bytes());
+        for (slot, field) in bytes[8..].as_chunks_mut().0.iter_mut().zip(fields) {
+            *slot = field.to_be_bytes();
         }
         bytes
     }

@@ -23,7 +23,7 @@ pub fn parse(digits: &[u8]) -> Result<Vec<u8>, String> {
     if values.len() % 2 == 1 {
         return Err(format!("{} hexadecimal digits are half a byte too many", values.len()));
     }
-    Ok(values.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect())
+    Ok(values.as_chunks().0.iter().map(|[high, low]| high << 4 | low).collect())
 }
 
 #[cfg(test)]

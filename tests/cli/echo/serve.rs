@@ -42,7 +42,7 @@ fn large_stream_is_echoed_unchanged() {
     let frames: Vec<_> = sizes.chain([0, 1 << 20]).zip(1..).map(|(len, seed)| random_bytes(seed, len)).collect();
     let lines = frames.iter().map(|frame| {
         let line = frame.iter().map(|byte| if *byte == b'\n' { b' ' } else { *byte });
-        line.chain([b'\n']).collect::<Vec<_>>()
+        line.chain(*b"\n").collect::<Vec<_>>()
     });
     let streams = [
         ("raw", frames.concat()),

@@ -216,7 +216,7 @@ async fn collect_stderr_tail(stderr: pipe::Receiver, end: Arc<Mutex<Vec<u8>>>, o
             on_line(String::from_utf8_lossy(&line).trim_end());
         }
         let mut end = end.lock().unwrap_or_else(PoisonError::into_inner);
-        end.extend(line.into_iter().chain([b'\n']));
+        end.extend(line.into_iter().chain(*b"\n"));
         let excess = end.len().saturating_sub(STDERR_TAIL_BYTES);
         end.drain(..excess);
     }

@@ -128,12 +128,13 @@ struct BenchClient {
 
 impl BenchClient {
     /// Sends requests until cancelled. After a connection error, a 503 or a 504, connects to the next node.
-    async fn run(mut self, client: Client, mut nodes: Vec<String>, first: usize) {
-        for next in first.. {
+    async fn run(mut self, client: Client, mut nodes: Vec<String>, mut next: usize) {
+        loop {
             let failure = match open(&client, &nodes[next % nodes.len()]).await {
                 Ok(mut connection) => self.send_requests(&mut connection).await,
                 Err(error) => error.to_string(),
             };
+            next += 1;
             self.tally.borrow_mut().error(failure);
             tokio::time::sleep(ERROR_DELAY).await;
             if self.load.leader.is_some()

@@ -67,8 +67,8 @@ pub(super) fn seal(frame: &mut [u8], body_len: usize, seal: Seal, offset: u64, p
     let (header, body) = frame.split_at_mut(HEADER_BYTES);
     let crc = crc32c_append(place, body);
     let check = crc32c_append(place, &crc.to_le_bytes());
-    for (field, value) in header.chunks_exact_mut(4).zip([len, prev, crc, check]) {
-        field.copy_from_slice(&value.to_le_bytes());
+    for (field, value) in header.as_chunks_mut().0.iter_mut().zip([len, prev, crc, check]) {
+        *field = value.to_le_bytes();
     }
     crc
 }

@@ -35,9 +35,9 @@ pub(super) struct Forgotten {
 impl Forgotten {
     /// Rebuilds the set from a snapshot. `fingerprints` must be in the order that [`Forgotten::fingerprints`] returns.
     pub(super) fn restore(since: Option<u64>, fingerprints: &[u64]) -> Self {
-        let generations = fingerprints.chunks_exact(FORGOTTEN_GENERATION);
-        let young = generations.remainder().iter().copied().collect();
-        Self { since, sealed: generations.map(|generation| seal(generation.iter().copied())).collect(), young }
+        let (generations, rest) = fingerprints.as_chunks::<FORGOTTEN_GENERATION>();
+        let young = rest.iter().copied().collect();
+        Self { since, sealed: generations.iter().map(|generation| seal(generation.iter().copied())).collect(), young }
     }
 
     /// Records the name of an evicted client. `version` is the current version of the store.

@@ -81,7 +81,7 @@ impl Log {
 
     /// Clones consecutive entries, starting at the given index. Stops after the entry that brings the total size to `max_bytes` or more.
     pub fn from(&self, from: Index, max_bytes: usize) -> Vec<Entry> {
-        let start = self.offset(from).map_or(usize::MAX, |place| place);
+        let start = self.offset(from).unwrap_or(usize::MAX);
         let mut bytes = 0;
         let within = self.entries.range(start.min(self.entries.len())..).take_while(|entry| {
             let fits = bytes < max_bytes;

@@ -28,8 +28,8 @@ fn decode_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
         values
     };
     let (mut bytes, mut all) = ([0; N], 0);
-    for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
-        let [high, low] = [pair[0], pair[1]].map(|digit| VALUES[digit as usize]);
+    for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().as_chunks::<2>().0) {
+        let [high, low] = pair.map(|digit| VALUES[digit as usize]);
         *byte = high << 4 | low;
         all |= high | low;
     }

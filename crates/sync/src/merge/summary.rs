@@ -45,7 +45,7 @@ impl Wire for Known {
             if count == 0 || known.last_key_value().is_some_and(|(last, _)| *last >= author) {
                 return Err(WireError::Bad("order of authors"));
             }
-            known.insert(author, ids.chunks_exact(32).map(|id| EventId(id.try_into().expect("32 bytes"))).collect());
+            known.insert(author, ids.as_chunks().0.iter().copied().map(EventId).collect());
         }
         Ok(Self(known))
     }

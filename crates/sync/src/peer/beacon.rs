@@ -49,7 +49,7 @@ impl Beacon {
         let port = u16::from_be_bytes(*head.last_chunk()?);
         let is_for_us = |(peer, secret): &&([u8; 32], [u8; 32])| {
             let expected = mark(secret, head, peer);
-            marks.chunks_exact(MARK_BYTES).any(|mark| mark == expected)
+            marks.as_chunks::<MARK_BYTES>().0.contains(&expected)
         };
         self.peers.iter().find(is_for_us).map(|(peer, _)| (*peer, port))
     }

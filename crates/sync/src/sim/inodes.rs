@@ -354,7 +354,7 @@ mod tests {
             let _ = disk.set_mode(&directory, 0o755);
             for (name, stat) in disk.list(&directory).unwrap() {
                 let path = directory.join(&name).unwrap();
-                next.extend(Some(path.clone()).filter(|_| stat.kind == Kind::Directory));
+                next.extend((stat.kind == Kind::Directory).then(|| path.clone()));
                 assert_eq!(seen.insert(stat.inode, path), None);
             }
         }

@@ -72,7 +72,7 @@ impl<F: FnMut(&Datagram<'_>, Option<&Stamp>, &mut Vec<u8>)> Listener<F> {
     /// Queues a line behind the lines of the datagrams. If the output is blocked, the line is delayed or dropped, but receiving continues.
     pub fn queue_line(&mut self, line: &str) {
         if self.pending.lines.len() < UDP_QUEUE_BYTES {
-            self.pending.lines.extend(line.bytes().chain([b'\n']));
+            self.pending.lines.extend(line.bytes().chain(*b"\n"));
         }
     }
 

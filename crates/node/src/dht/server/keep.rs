@@ -52,11 +52,11 @@ pub fn append(path: &Path, items: &[Item]) -> io::Result<()> {
     let mut file = OpenOptions::new().create(true).append(true).open(path)?;
     let before = file.metadata()?;
     // An editor may have removed the final newline.
-    let mut last = [b'\n'];
+    let mut last = *b"\n";
     if before.is_file() && before.len() > 0 && !items.is_empty() {
         let _ = File::open(path).and_then(|file| file.read_exact_at(&mut last, before.len() - 1)); // the file may be write-only
     }
-    if last != [b'\n'] {
+    if last != *b"\n" {
         lines.insert(0, '\n');
     }
     let written = file.write_all(lines.as_bytes());

@@ -519,7 +519,7 @@ fn id(bytes: Option<&[u8]>, what: &str) -> Result<Id, Refusal> {
 fn read_peers(from: &mut Decoder<'_>, peers: &mut Vec<Endpoint>) -> Result<(), WireError> {
     let mut add = |compact: &[u8]| match Endpoint::from_compact(compact) {
         Some(peer) => peers.push(peer),
-        None => peers.extend(compact.chunks_exact(6).filter_map(Endpoint::from_compact)),
+        None => peers.extend(compact.as_chunks::<6>().0.iter().filter_map(|peer| Endpoint::from_compact(peer))),
     };
     if from.rest().first().is_some_and(u8::is_ascii_digit) {
         add(from.string()?.unwrap_or_default());

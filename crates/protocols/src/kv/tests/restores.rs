@@ -338,7 +338,7 @@ fn update_gives_each_revision_a_version_and_can_be_repeated() {
         key: key.into(),
         value: Bytes::new(),
         writes,
-        lease: Some(lease(1)).filter(|_| key == "c"),
+        lease: (key == "c").then(|| lease(1)),
     };
     let changes =
         [(7, "b", 1), (7, "a", 1), (8, "b", 2), (9, "x", 0), (10, "a", 0), (11, "c", 1), (12, "a", 1), (13, "b", 3)];

@@ -52,5 +52,10 @@ pub(crate) fn snapshot_chunk(applied: &[Applied], number: u64) -> (Bytes, bool) 
 pub(crate) fn restore(parts: &[Bytes]) -> Vec<Applied> {
     let bytes: Vec<u8> = parts.iter().flatten().copied().collect();
     let number = |bytes: &[u8]| u64::from_be_bytes(bytes.try_into().expect("eight bytes"));
-    bytes.chunks_exact(16).map(|one| Applied { term: number(&one[..8]), payload: number(&one[8..]) }).collect()
+    bytes
+        .as_chunks::<16>()
+        .0
+        .iter()
+        .map(|one| Applied { term: number(&one[..8]), payload: number(&one[8..]) })
+        .collect()
 }

@@ -221,7 +221,7 @@ impl Disk {
         os::rename(&old_parent, old, &new_parent, new, flags)?;
         self.evict_from_cache(from);
         self.evict_from_cache(to);
-        self.spelling.record(self, Some(from).filter(|_| flags != RenameFlags::EXCHANGE), Some(to));
+        self.spelling.record(self, (flags != RenameFlags::EXCHANGE).then_some(from), Some(to));
         if self.ages_by_access(to) {
             let _ = self.stat(to).and_then(|stat| self.set_mtime(to, stat.mtime)); // the rename has succeeded
         }

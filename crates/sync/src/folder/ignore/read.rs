@@ -219,7 +219,7 @@ fn missing_lines(text: &[u8], lines: &[String]) -> Vec<u8> {
         let mut both = text::lines(text).filter(|other| [line.as_bytes(), opposite.as_bytes()].contains(other));
         both.next_back() != Some(line.as_bytes())
     };
-    let mut missing: Vec<_> = lines.iter().filter(is_missing).flat_map(|line| line.bytes().chain([b'\n'])).collect();
+    let mut missing: Vec<_> = lines.iter().filter(is_missing).flat_map(|line| line.bytes().chain(*b"\n")).collect();
     if !missing.is_empty() && text.last().is_some_and(|last| *last != b'\n') {
         missing.insert(0, b'\n');
     }
