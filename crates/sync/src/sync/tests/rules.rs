@@ -623,14 +623,15 @@ fn git_gc_does_not_count_as_mass_deletion() {
 #[test]
 fn rate_limited_change_is_published_at_once_on_request() {
     let mut net = Net::new(2);
-    for number in 0..30 {
+    // More saves than the budget of prompt changes has.
+    for number in 0..70 {
         net.save(0, "a", &format!("{number}"));
-        net.run(Duration::from_millis(300));
+        net.run(Duration::from_millis(1100));
     }
-    assert_ne!(net.tree(1)["a"], "29", "it has its pace");
+    assert_ne!(net.tree(1)["a"], "69", "it has its pace");
     net.engine_mut(0).hurry();
     net.run(Duration::from_millis(10));
-    assert_eq!(net.agreed()["a"], "29");
+    assert_eq!(net.agreed()["a"], "69");
 }
 
 /// Regression: the user confirmed a mass deletion and recreated the files. Deleting them again then needed no confirmation.

@@ -36,8 +36,10 @@ fn sixty_saves_arrive_at_once_and_later_ones_every_ten_seconds() {
 #[test]
 fn open_file_gets_no_prompt_changes() {
     let mut net = Net::new(2);
-    net.save(0, "log", "");
+    // These saves raise the interval to 10 s, and leave most of the budget.
+    arrivals(&mut net, 6, Duration::from_millis(1500), |net, number| net.save(0, "log", &number.to_string()));
+    let before = versions(&net);
     let append = |net: &mut Net, _| net.append_unclosed(0, &path("log"), b".").unwrap();
     arrivals(&mut net, 24, Duration::from_millis(2500), append);
-    assert!(versions(&net) <= 10, "{}", versions(&net));
+    assert!((5..=6).contains(&(versions(&net) - before)), "{before}, {}", versions(&net));
 }
