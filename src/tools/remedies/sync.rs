@@ -22,7 +22,9 @@ pub(crate) fn of_sync(error: Error) -> Failure {
         Error::Unprepared { outer: Some(outer), .. } => {
             format!("{mount} pass {}, the synchronised directory around it", outer.display())
         }
-        Error::Unprepared { root, .. } => format!("{mount} run sync-peer init {}", root.display()),
+        Error::Unprepared { root, .. } => {
+            format!("{mount} run sync-peer pair {0} on both machines, or sync-peer init {0}", root.display())
+        }
         Error::Prepared(root) => {
             format!(": sync-peer id {} prints its id, and --new-id gives it a new id", root.display())
         }

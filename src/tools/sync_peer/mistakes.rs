@@ -99,8 +99,9 @@ fn advice(verb: &str, run: &Run) -> String {
     let other = run.more.first().map(quoted).or_else(|| run.with.as_ref().map(|with| quoted(with.to_string())));
     let dir = quoted(&run.dir);
     let (dir, other, one_way) = match other {
-        None if !run.send_only && run.prefer.is_none() && Home::open(&run.dir).is_ok() => {
-            return format!(": run sync-peer run {dir}, or sync-peer {verb} {dir} --with [HOST:]PATH");
+        None if !run.send_only && run.prefer.is_none() && !is_remote(&run.dir) => {
+            let without_ssh = if Home::open(&run.dir).is_ok() { "run" } else { "pair" };
+            return format!(": run sync-peer {verb} {dir} --with [HOST:]PATH, or sync-peer {without_ssh} {dir}");
         }
         other if is_remote(&run.dir) => (other.unwrap_or_else(|| "DIR".to_owned()), dir, "--receive-only"),
         other => (dir, other.unwrap_or_else(|| "[HOST:]PATH".to_owned()), "--send-only"),

@@ -1,10 +1,14 @@
 //! `sync-peer pair`: makes two directories trust each other after their users have compared a short code.
 
 use std::io::{self, BufRead, IsTerminal};
+use std::path::Path;
 use std::pin::pin;
 
+use netbelt_sync::peer::Error;
+use netbelt_sync::peer::backup::origin::Origin;
 use netbelt_sync::peer::home::Home;
 use netbelt_sync::peer::pair::{HANDSHAKE_TIMEOUT, Hint, dial, find};
+use netbelt_sync::peer::with::check_new;
 use rustix::termios::{QueueSelector, tcflush};
 use serde_json::json;
 use tokio::sync::oneshot;
@@ -17,6 +21,19 @@ use crate::tools::remedies::of_sync;
 use netbelt_base::threads;
 use netbelt_sync::peer::noise::HandshakeError;
 use netbelt_sync::peer::pairing::PairingMessage;
+
+/// Opens `dir`, and first creates and prepares it if necessary.
+pub(super) fn prepared(dir: &Path) -> Result<Home, Failure> {
+    match Origin::open(dir) {
+        Err(Error::Missing(_) | Error::Unprepared { .. }) => {
+            let whole = std::path::absolute(dir).and_then(|whole| check_new(&whole));
+            whole.or_local(|| format!("cannot prepare {}", dir.display()))?;
+            Home::init(dir, None, false)
+        }
+        origin => origin.and_then(Origin::prepared),
+    }
+    .map_err(of_sync)
+}
 
 pub(super) async fn pair(home: &Home, options: Pair, output: &Output) -> Result<(), Failure> {
     let late = |what: &str| {

@@ -150,7 +150,7 @@ sync_directories() {
     case $line in
     *'restore docs'*) replay ' once ' && rm docs/thesis.tex ;;
     *' pair '*)
-        replay ' init ' && sync-peer init other --folder notes
+        sync-peer init other --folder notes
         sync-peer pair other <<<y &
         exec <<<y ;;
     *--at*)
@@ -160,7 +160,7 @@ sync_directories() {
         echo more >>notes/todo.txt
         serve sync-peer run notes --with nas:notes && sync-peer wait notes ;;
     *todo.txt*) sync-peer once notes --with nas:notes ;;
-    *) replay ' init ' ;;
+    'sync-peer run notes') sync-peer init notes ;;
     esac
 }
 

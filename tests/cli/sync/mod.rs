@@ -416,9 +416,11 @@ fn usage_errors_suggest_a_fix() {
     let dir = folder.dir(0);
     let dir = dir.to_str().unwrap();
     sync(&["init", dir]).expect(1).expect_stderr(&["is already prepared", "--new-id"]);
-    sync(&["run", folder.home.path().to_str().unwrap()])
-        .expect(6)
-        .expect_stderr(&["is not prepared for synchronisation", "sync-peer init"]);
+    sync(&["run", folder.home.path().to_str().unwrap()]).expect(6).expect_stderr(&[
+        "is not prepared for synchronisation",
+        "sync-peer pair",
+        "sync-peer init",
+    ]);
     sync(&["trust", dir, "abc"]).expect(2).expect_stderr(&["'abc' is not an id", "64 digits"]);
     sync(&["trust", dir, &folder.ids[0]]).expect(2).expect_stderr(&["pass the id of the peer"]);
     sync(&["log", dir, "../x"]).expect(2).expect_stderr(&["'../x' is not a path in the directory"]);

@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::Write;
 use std::net::TcpStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use serde_json::Value;
@@ -134,7 +134,6 @@ fn pairing_timeout_suggests_checking_folder_names() {
     let home = tempfile::tempdir().unwrap();
     let dirs = ["notes", "photos"].map(|name| home.path().join(name));
     let pair = |dir: &PathBuf| {
-        sync(&["init", dir.to_str().unwrap()]).expect(0);
         let mut command = sync_peer();
         command.arg("pair").arg(dir).args(["--timeout", "3s"]).stdin(Stdio::null()).stdout(Stdio::null());
         command.stderr(Stdio::piped()).spawn().unwrap()
@@ -142,5 +141,37 @@ fn pairing_timeout_suggests_checking_folder_names() {
     for output in dirs.each_ref().map(pair).map(|child| child.wait_with_output().unwrap()) {
         let stderr = String::from_utf8(output.stderr).unwrap();
         assert!(output.status.code() == Some(124) && stderr.contains("a different folder name"), "{stderr}");
+    }
+}
+
+#[test]
+fn pair_prepares_new_directories_except_a_home_or_a_nested_one() {
+    let home = tempfile::tempdir().unwrap();
+    let [ada, ben] = ["ada", "ben"].map(|name| home.path().join(name).join("notes"));
+    fs::create_dir_all(&ada).unwrap();
+    fs::create_dir_all(ben.parent().unwrap()).unwrap();
+    sync(&[ada.to_str().unwrap()]).expect(2).expect_stderr(&["sync-peer pair"]);
+    let start = |dir: &Path, rest: &[&str]| {
+        let mut command = sync_peer();
+        command.env("HOME", home.path()).arg("pair").arg(dir).arg("--no-discovery").args(rest);
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let _ = writeln!(child.stdin.take().unwrap(), "yes"); // a refused command may have exited
+        child
+    };
+    let listen = format!("127.0.0.1:{}", reserve_port());
+    let mut first = start(&ada, &["--listen", &listen]);
+    std::io::Read::read_exact(first.stdout.as_mut().unwrap(), &mut [0]).unwrap();
+    for output in [start(&ben, &[&listen]), first].map(|child| child.wait_with_output().unwrap()) {
+        assert!(output.status.success(), "{output:?}");
+    }
+    for (dir, other) in [(&ada, &ben), (&ben, &ada)] {
+        let id = sync_peer().arg("id").arg(other).output().unwrap().stdout;
+        let id = String::from_utf8(id).unwrap();
+        assert!(id.len() > 64 && fs::read_to_string(dir.join(".sync/peers.jsonl")).unwrap().contains(id.trim()));
+    }
+    for (dir, why) in [(home.path(), "it is the home"), (&ada.join("inner"), "inside the synchronised directory")] {
+        let output = start(dir, &[]).wait_with_output().unwrap();
+        assert!(output.status.code() == Some(6) && String::from_utf8_lossy(&output.stderr).contains(why), "{output:?}");
+        assert!(!dir.join(".sync").exists());
     }
 }

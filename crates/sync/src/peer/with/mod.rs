@@ -31,5 +31,5 @@ pub use meeting::{Answer, Meeting, Preference, Terms};
 pub use messages::Settings;
 pub use partner::{AGENT, Partner, Unchanged, Verified};
 pub use restore::{Outcome, Owners, RestoreOptions, Selection};
-pub use side::Mismatch;
+pub use side::{Mismatch, check_new};
 pub use target::Target;

@@ -1,4 +1,4 @@
-//! Generated lives of a directory with backups and other links. `docs/testing.md` lists the variables that choose them.
+//! Generated lives of a directory with backups and other links. `docs/contributing/testing.md` lists the variables that choose them.
 
 mod links;
 mod nights;
