@@ -58,7 +58,7 @@ pub(super) async fn run(
         return Ok(());
     }
     Err(silence(nodes, |_| {
-        Failure::new(Kind::Unreachable, "no node answers. Start the nodes, or name others with --nodes")
+        Failure::new(Kind::Unreachable, "no node answers").remedy(". Start the nodes, or name others with --nodes")
     }))
 }
 
@@ -129,7 +129,7 @@ fn different_clusters(nodes: &Statuses) -> Option<String> {
     let groups: Vec<_> = clusters.iter().map(|(cluster, ids)| format!("{} in {cluster}", ids.join(", "))).collect();
     let list = groups.join("; ");
     (groups.len() > 1)
-        .then(|| format!("the nodes belong to different clusters: {list}. See docs/operation.md, 'Two clusters'"))
+        .then(|| format!("the nodes belong to different clusters: {list}. See docs/recovery.md, 'Two clusters'"))
 }
 
 /// Explains why no node answers: by a key mismatch, or else by the first error.
@@ -268,7 +268,7 @@ fn survivor_hint(nodes: &Statuses) -> Option<String> {
     let newest = answers().filter(|status| status.cluster_id.is_some()).max_by_key(|status| status.last_entry())?;
     Some(format!(
         "There is no leader. If the other nodes are lost for good, continue with {}, which has the newest data: see \
-         docs/operation.md, 'When the majority is lost'",
+         docs/recovery.md, 'When the majority is lost'",
         escaped(&newest.id)
     ))
 }
