@@ -135,7 +135,7 @@ stage_all() {
         stage_tool "$tool" "$bin/netbelt" "$@"
     done
     cp "$root"/schemas/*.json "$stage/share/netbelt/schemas"
-    cp "$root/scripts/floating-address.sh" "$stage/share/netbelt"
+    cp "$root/scripts/floating-address.sh" "$root/docs/alerts.yml" "$stage/share/netbelt"
     # Messages name these pages.
     "$root/scripts/generate/manual.sh" "$stage/share/doc/netbelt" || fail "cannot copy the manual, and nothing was installed"
     [ ! -f "$bin/../netsim-play.html" ] || cp "$bin/../netsim-play.html" "$stage/share/netbelt"

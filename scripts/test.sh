@@ -97,7 +97,7 @@ case ${1:-} in
     shift
     run --no-fail-fast --workspace --exclude netbelt-sim -- "$slow" "$@"
     FEATURES='' # the simulator has none
-    # The large model checks are among the long runs of docs/testing.md.
+    # The large model checks are among the long runs of docs/contributing/testing.md.
     run --no-fail-fast --package netbelt-sim --config .cargo/optimised.toml -- "$slow" --skip large_model_check "$@"
     ;;
 -*) run "$@" ;;

@@ -177,7 +177,7 @@ pub(super) fn node_failure(error: Error) -> Failure {
         }
         Error::Inconsistent { doing: "read", .. } => (
             Kind::Local,
-            ". Remove this member, and let it join again with an empty directory; see docs/operation.md, 'A lost data directory'",
+            ". Remove this member, and let it join again with an empty directory; see docs/recovery.md, 'A lost data directory'",
         ),
         Error::Inconsistent { .. } => (
             Kind::Local,
@@ -202,7 +202,7 @@ pub(super) fn data_dir_failure(error: DataDirError) -> Failure {
         DataDirError::Other { id, .. } => format!(". Choose another --data-dir, or start the node as {id}"),
         DataDirError::Copied { id, .. } => format!(
             ". Start {id} with the original; if you moved the directory here for good, start once with --moved (see \
-             docs/operation.md, 'A copy of a data directory')"
+             docs/recovery.md, 'A copy of a data directory')"
         ),
         DataDirError::Io { .. }
         | DataDirError::Nothing(_)

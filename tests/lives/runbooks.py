@@ -1,4 +1,4 @@
-"""The steps that docs/operation.md and docs/etcd.md describe."""
+"""The steps that docs/operation.md, docs/recovery.md and docs/etcd.md describe."""
 
 import ssl
 from dataclasses import replace

@@ -1,12 +1,12 @@
 #!/bin/sh
-# Builds the root of a machine for run.sh, and becomes its systemd: boot.sh EMPTY_DIR CGROUP CHECKOUT PACKAGES
+# Builds the root of a machine for run.sh, and becomes its systemd: boot.sh EMPTY_DIR CGROUP CHECKOUT PACKAGES SHARED_DIR
 set -eu
 [ $$ = 1 ] || { echo "boot.sh needs its own namespaces: use run.sh" >&2 && exit 2; }
 umask 022
 echo $$ >"$2/cgroup.procs"
 mount -t tmpfs -o mode=755 root "$1"
 cd "$1"
-mkdir -p dev etc/systemd/system home/ada host old overlay/upper overlay/work packages proc root run source sys tmp usr var/tmp \
+mkdir -p dev etc/systemd/system home/ada host mnt/backups old overlay/upper overlay/work packages proc root run source sys tmp usr var/tmp \
     var/lib/dpkg var/log
 chmod 1777 tmp var/tmp
 ln -s usr/bin usr/sbin usr/lib usr/lib64 .
@@ -17,6 +17,7 @@ for dir in usr/local usr/lib/sysusers.d usr/lib/systemd/system usr/lib/systemd/u
 done
 mount --bind -r "$3" source
 mount --bind -r "$4" packages
+mount --bind "$5" mnt/backups
 [ -z "${OLD_BIN:-}" ] || mount --bind -r "$OLD_BIN" old
 mount -t proc proc proc
 mount --bind -r proc/sys proc/sys

@@ -17,7 +17,7 @@ install_deb() { dpkg --force-depends --install "$1"; }
 unpack() { mkdir -p new && tar -xzf "$archive" -C new --strip-components 1; }
 # from_manual FIRST LAST: runs the commands of the manual between the lines that match these patterns.
 from_manual() {
-    commands=$(sed -n "/^    .*$1/,/$2/p" "$root/docs/install.md" "$root/docs/operation.md" |
+    commands=$(sed -n "/^    .*$1/,/$2/p" "$root/docs/install.md" "$root/docs/operation.md" "$root/docs/recovery.md" |
         sed "s/sudo //g; s|netbelt-[^ ]*tar.gz|$archive|")
     bash -ec "${commands:-false}"
 }
@@ -45,25 +45,6 @@ configure_nodes() {
 start_store() { systemctl start raft-node && ctl set colour green; }
 serves_value() { systemctl start raft-node && prints green ctl get colour; }
 is_empty() { systemctl start raft-node && { ! ctl get colour && ctl set shape round; }; }
-
-# The election of the manual, without its peers.
-part_elections() {
-    check "the .deb installs" install_deb "$deb"
-    configure_nodes
-    ip link add eth0 type veth peer name eth1
-    ip address add 192.0.2.1/24 dev eth0
-    for link in eth0 eth1; do ip link set $link up; done
-    mkdir /var/site && echo served >/var/site/index.html
-    commands=$(sed -n '/^    cat > .*-web.env/,/enable --now/s/^    //p' "$root/docs/failover.md" |
-        sed '/^PEER_IDS/d; s|my-service|busybox httpd -f -h /var/site|')
-    check "the manual starts an instance" bash -ec "${commands:-false}"
-    check "its service answers at the floating address" eventually prints served curl -fsS --noproxy '*' 192.0.2.100
-    check "another election runs beside it" systemctl start bully-elect
-    check "the instance has its own directory" test -s /var/lib/bully-elect-web/netbelt.json
-    systemctl stop bully-elect@web
-    check "a stop removes the address" prints '' ip -oneline address show to 192.0.2.100
-    check "and is no failure" has bully-elect@web Result success
-}
 
 part_runbook() {
     check "the .deb installs" install_deb "$deb"

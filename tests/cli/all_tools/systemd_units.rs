@@ -60,10 +60,10 @@ fn sync_peer_units_allow_every_directory_of_user() {
 fn steps_of_guide_create_files_that_unit_reads() {
     let etc = tempfile::tempdir().unwrap();
     let moved = |text: &str| text.replace("/etc/", &format!("{}/", etc.path().display()));
-    let guide = read("docs/install.md");
-    let section = guide.split_once("## With systemd").unwrap().1.lines();
-    let steps = section.skip_while(|line| !line.starts_with("    ")).map_while(|line| line.strip_prefix("    "));
-    let steps: Vec<_> = steps.filter(|step| !step.starts_with("systemctl ")).collect();
+    let guide = read("docs/production.md");
+    let steps = guide.split_once("The store serves").unwrap().0.lines().filter_map(|line| line.strip_prefix("    "));
+    let needs_machine = |step: &&str| ["apt ", "scp ", "systemctl "].iter().any(|program| step.contains(program));
+    let steps: Vec<_> = steps.filter(|step| !needs_machine(step)).collect();
     let path = format!("{}:{}", tools().display(), std::env::var("PATH").unwrap());
     let output = Command::new("sh").args(["-ec", &moved(&steps.join("\n"))]).env("PATH", path).output().unwrap();
     assert!(output.status.success(), "{output:?}");

@@ -40,13 +40,13 @@ fn wiped_nodes_form_no_new_cluster_if_peer_has_data() {
         let (name, keep) = (Cluster::id(survivor), format!("Keep the data directory of {}", Cluster::id(survivor)));
         let has_data = format!("{name} has data of cluster {id}");
         for number in wiped {
-            wait_for_health(&cluster, number, &["new, empty data directory", &has_data, &keep, "docs/operation.md"]);
+            wait_for_health(&cluster, number, &["new, empty data directory", &has_data, &keep, "docs/recovery.md"]);
             cluster.node(number).process.err.line_with(&has_data);
             let health = cluster.node(number).get("/health").expect(503).json();
             assert!(health["status"].as_str().is_some_and(|status| status.contains(&has_data)), "{health}");
             cluster.node(number).request("POST", "/kv?timeout=200ms", &set_body("x", "y")).expect_timeout(503, "");
         }
-        wait_for_health(&cluster, survivor, &[&has_data, &keep, "docs/operation.md"]);
+        wait_for_health(&cluster, survivor, &[&has_data, &keep, "docs/recovery.md"]);
         cluster.node(survivor).process.err.line_with(&has_data);
         assert_no_leader(&cluster, &[0, 1, 2]);
         for number in 0..3 {
@@ -88,7 +88,7 @@ fn new_cluster_waits_for_all_nodes_by_default() {
     cluster.kill(2);
     fs::remove_dir_all(cluster.dir().join("n3")).unwrap();
     cluster.restart(2);
-    wait_for_health(&cluster, 2, &["has data of cluster", "docs/operation.md"]);
+    wait_for_health(&cluster, 2, &["has data of cluster", "docs/recovery.md"]);
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn new_cluster_cannot_be_forced_if_peer_reports_data() {
     }
     for number in wiped {
         cluster.restart_with(number, &["--peers-have-no-data"]);
-        wait_for_health(&cluster, number, &["has data of cluster", "docs/operation.md"]);
+        wait_for_health(&cluster, number, &["has data of cluster", "docs/recovery.md"]);
     }
     wait_for_health(&cluster, survivor, &["has data of cluster"]);
     assert_no_leader(&cluster, &[0, 1, 2]);
@@ -120,7 +120,7 @@ fn wiped_node_can_rejoin_as_new_member() {
     cluster.kill(victim);
     fs::remove_dir_all(cluster.dir().join(&name)).unwrap();
     cluster.restart(victim);
-    wait_for_health(&cluster, victim, &["has data of cluster", "docs/operation.md"]);
+    wait_for_health(&cluster, victim, &["has data of cluster", "docs/recovery.md"]);
     cluster.kill(victim);
     let mut remove = raft_ctl();
     remove.args(["members", "remove", &name, "--nodes", &cluster.addr(leader).to_string()]);

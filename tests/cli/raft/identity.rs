@@ -32,7 +32,7 @@ fn wiped_node_is_rejected_until_it_is_added_again() {
     fs::remove_dir_all(&dir).unwrap();
     cluster.restart(victim);
     let name = Cluster::id(victim);
-    let remedy = "see docs/operation.md, 'A lost data directory'";
+    let remedy = "see docs/recovery.md, 'A lost data directory'";
     wait_for_health(&cluster, victim, &["refused by", remedy]);
     for number in [leader, other] {
         cluster.node(number).process.err.line_with(&format!("refused {name}: "));
@@ -59,7 +59,7 @@ fn wiped_node_is_rejected_until_it_is_added_again() {
         command
     };
     let refused = TestNode::start(join(&cluster));
-    refused.process.err.line_with("docs/operation.md");
+    refused.process.err.line_with("docs/recovery.md");
     drop(refused);
     let mut remove = raft_ctl();
     remove.args(["members", "remove", &name, "--nodes", &cluster.addr(other).to_string()]);
@@ -105,7 +105,7 @@ fn newly_joined_node_rejects_wiped_member() {
     fs::remove_dir_all(cluster.dir().join(Cluster::id(victim))).unwrap();
     cluster.restart(newcomer);
     cluster.restart(victim);
-    wait_for_health(&cluster, victim, &["refused by", "docs/operation.md"]);
+    wait_for_health(&cluster, victim, &["refused by", "docs/recovery.md"]);
     assert_no_leader(&cluster, &[newcomer, victim]);
     cluster.restart(leader);
     cluster.leader_among(&[leader, newcomer]);
@@ -133,7 +133,7 @@ fn copied_data_directory_is_rejected_by_default() {
         clone.to_str().unwrap(),
         "copy of the data directory of",
         "--moved",
-        "docs/operation.md",
+        "docs/recovery.md",
     ]);
 
     // With `--moved`, a node whose directory was moved keeps its identity.
@@ -181,7 +181,7 @@ fn cloned_disk_is_rejected_after_original_has_restarted() {
     cluster.converged();
 
     // Start the clone while the original is running.
-    let refusal = ["refused by", "another copy", "Stop this copy", "docs/operation.md"];
+    let refusal = ["refused by", "another copy", "Stop this copy", "docs/recovery.md"];
     let health = |node: &TestNode| {
         eventually("a health that says why", || {
             let health = status(node.addr)?["health"].as_str().unwrap_or_default().to_owned();
@@ -276,7 +276,7 @@ fn cloned_disk_can_be_approved_without_leader() {
     clone_disk(&image, &original);
     cluster.kill(other);
     cluster.restart(victim);
-    wait_for_health(&cluster, victim, &["refused by", "another copy", "docs/operation.md"]);
+    wait_for_health(&cluster, victim, &["refused by", "another copy", "docs/recovery.md"]);
 
     let vouch = |nodes: String, id: &str| {
         let mut command = raft_ctl();

@@ -37,7 +37,7 @@ pub enum Error {
     /// Bytes that had been made durable are damaged or missing.
     #[error(
         "{} is damaged at offset {offset}: {why}. Nothing was changed; restore the file from a copy, or replace this node (see \
-         docs/operation.md, 'A lost data directory')",
+         docs/recovery.md, 'A lost data directory')",
         file.display()
     )]
     Corrupt {
@@ -107,7 +107,7 @@ fn is_loss(source: &io::Error) -> bool {
 
 fn remedy(source: &io::Error) -> &'static str {
     if is_loss(source) {
-        "Before a restart, see docs/operation.md, 'A lost data directory'"
+        "Before a restart, see docs/recovery.md, 'A lost data directory'"
     } else {
         "Check the disk and the permissions, then restart this node"
     }

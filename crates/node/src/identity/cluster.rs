@@ -80,7 +80,7 @@ impl Cluster {
         match (self.info(), theirs) {
             (Some(ours), Some(theirs)) if ours.id != theirs.id && ours.has_data && theirs.has_data => Err(format!(
                 "{peer} has data of cluster {}, and {me} has data of cluster {} in {}. Check --peer and --data-dir of both nodes; \
-                 see docs/operation.md, 'Two clusters'",
+                 see docs/recovery.md, 'Two clusters'",
                 theirs.id,
                 ours.id,
                 self.dir.display()

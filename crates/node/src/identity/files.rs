@@ -85,7 +85,7 @@ pub enum DataDirError {
         known: u32,
     },
     /// A file in the directory has invalid content.
-    #[error("{} is damaged: {why}. Replace this node; see docs/operation.md, 'A lost data directory'", path.display())]
+    #[error("{} is damaged: {why}. Replace this node; see docs/recovery.md, 'A lost data directory'", path.display())]
     Damaged { path: PathBuf, why: String },
 }
 

@@ -43,6 +43,6 @@ impl SettingNames {
         let steps = self.remove_member.map(|remove| {
             format!(" (if a majority has its data: {remove}, then an empty directory and {})", self.join_member)
         });
-        format!("see docs/operation.md, 'A lost data directory'{}", steps.unwrap_or_default())
+        format!("see docs/recovery.md, 'A lost data directory'{}", steps.unwrap_or_default())
     }
 }

@@ -5,7 +5,7 @@ use thiserror::Error;
 use crate::identity::random_id::RandomId;
 use crate::net::setting_names::SettingNames;
 
-/// The reason why a peer is rejected. In each variant, `me` is the rejecting node. docs/operation.md describes the remedies.
+/// The reason why a peer is rejected. In each variant, `me` is the rejecting node. docs/recovery.md describes the remedies.
 #[derive(Debug, Error)]
 #[error("{}", self.message(&SettingNames::OPTIONS, Membership::Changing))]
 pub enum PeerRejected {
@@ -69,7 +69,7 @@ impl PeerRejected {
         match self {
             Self::OtherCluster { me, peer, ours, theirs } => format!(
                 "{peer} belongs to cluster {theirs}, and {me} belongs to cluster {ours}. Check {peers} and {join} of both nodes; see \
-                 docs/operation.md, 'Two clusters'"
+                 docs/recovery.md, 'Two clusters'"
             ),
             Self::OtherIncarnation { me, peer } => format!(
                 "{me} knows {peer} by another data directory, and a node that lost its data must not vote. Start {peer} with its old \
@@ -100,7 +100,7 @@ impl PeerRejected {
             ),
             Self::OtherPast { me, peer, start } => format!(
                 "{peer} runs on another copy of its data directory than the one that {me} knows, which has start {start}. Stop this \
-                 copy and start the other one; if that is lost, see docs/operation.md, 'A copy of a data directory'"
+                 copy and start the other one; if that is lost, see docs/recovery.md, 'A copy of a data directory'"
             ),
             Self::Removed { me, peer } | Self::NotAMember { me, peer } if membership != Membership::Changing => {
                 format!("{peer} is none of the peers of {me}: check {peers} of both")

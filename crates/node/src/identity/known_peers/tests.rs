@@ -52,7 +52,7 @@ fn peer_is_rejected_if_its_data_directory_changes() {
             && !again.may_take_name("n2", RandomId(8))
             && again.may_take_name("n3", RandomId(8))
     );
-    assert!(error.to_string().contains("docs/operation.md, 'A lost data directory'"), "{error}");
+    assert!(error.to_string().contains("docs/recovery.md, 'A lost data directory'"), "{error}");
 }
 
 #[test]
@@ -230,7 +230,7 @@ fn new_node_starts_after_all_peers_confirm_its_identity() {
         let error = receive_hello(&known, peer, &new_node_hello(incarnation, None)).unwrap_err();
         assert!(matches!(error, PeerRejected::Emptied { .. }), "{error}");
         let expected = format!(
-            "{peer} has a new, empty data directory, and n1 has data. Keep the data directory of n1, and see docs/operation.md, 'A \
+            "{peer} has a new, empty data directory, and n1 has data. Keep the data directory of n1, and see docs/recovery.md, 'A \
              lost data directory'"
         );
         assert_eq!(error.to_string(), expected);
@@ -246,7 +246,7 @@ fn new_cluster_does_not_start_if_any_node_has_data() {
     receive_hello(&known, "n3", &Hello { knows: new_node_hello(8, Some(70)).knows, ..hello(Some(99), 8) }).unwrap();
     known.record_unreachable("n3");
     let why = known.refusal().unwrap();
-    for text in ["n3 has data of cluster 0000000000000063", "Keep the data directory of n3", "docs/operation.md"] {
+    for text in ["n3 has data of cluster 0000000000000063", "Keep the data directory of n3", "docs/recovery.md"] {
         assert!(why.contains(text), "{why}");
     }
     assert!(known.is_new());

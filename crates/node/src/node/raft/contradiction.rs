@@ -49,6 +49,6 @@ async fn wait<A: Application>(machine: Handle<Replicated<A>>, is_store: bool, ha
         if is_store { "save it with raft-ctl snapshot --stale --out FILE at this node" } else { "keep its directory" };
     halt(format!(
         "{id} has committed {own}, but its leader {leader} has {of_leader}, as after a restore of volumes from different moments. \
-         {id} may have the only copy of acknowledged writes: {save}, and then replace {id}; see docs/operation.md, 'Volume snapshots'"
+         {id} may have the only copy of acknowledged writes: {save}, and then replace {id}; see docs/recovery.md, 'Volume snapshots'"
     ));
 }
