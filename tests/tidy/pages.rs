@@ -184,22 +184,21 @@ fn readme_of_a_folder_names_each_entry() {
 fn unresolvable_rust_path_is_detected() {
     let (library, foreign) = (exported_library(), external_crates());
     let is_resolved = |word: &str| resolves(&path(word).unwrap(), &library, &foreign);
-    let existing =
-        ["net::driver", "net::disk::Log", "driver::Handle", "raft::Raft::step", "Log::append", "tokio::net::Any"];
+    let existing = ["net::driver", "disk::Log", "driver::Handle", "raft::Raft::step", "Log::append", "tokio::net::Any"];
     for word in existing {
         assert!(is_resolved(word), "{word} is there");
     }
     let missing = [
         "wire::raft",
-        "net::disk::beginning",
+        "disk::beginning",
         "story::Band",
         "replicated::nowhere",
-        "net::disk::ANYTHING",
+        "disk::ANYTHING",
         "net::nowhere::Log",
         "Raft::gathers",
         "raft::Raft::gathers",
         "Nobody::step",
-        "net::disk::Log::gathers",
+        "disk::Log::gathers",
     ];
     for word in missing {
         assert!(!is_resolved(word), "{word} is not there");

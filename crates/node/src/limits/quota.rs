@@ -25,8 +25,8 @@ use super::offers::{Offer, Offers};
 use super::usage::{Bound, Usage, size};
 use crate::http::reply::Refusal;
 use crate::identity::files::LIMITS;
+use crate::net::header::parse_header;
 use crate::net::setting_names::SettingNames;
-use crate::peering::upgrade::parse_header;
 use netbelt_base::atomic_file::AtomicFile;
 
 const HEADER: HeaderName = HeaderName::from_static("netbelt-max-data");

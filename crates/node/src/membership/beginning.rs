@@ -6,8 +6,8 @@ use netbelt_protocols::node_id::NodeId;
 
 use crate::identity::data_dir::DataDir;
 use crate::identity::random_id::RandomId;
+use crate::net::header::parse_header;
 use crate::net::setting_names::SettingNames;
-use crate::peering::upgrade::parse_header;
 
 const HEADER: HeaderName = HeaderName::from_static("netbelt-backup");
 

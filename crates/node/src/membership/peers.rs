@@ -16,13 +16,14 @@ use super::endpoint::{Endpoint, is_at};
 use crate::http::reply::{Reply, error};
 use crate::identity::known_peers::{Hello, PeerRejected};
 use crate::limits::quota::Quota;
+use crate::net::header::parse_header;
 use crate::net::lane::LaneKind;
 use crate::net::link::{Connection, Outbox};
 use crate::net::links::Links;
 use crate::peering::handshake::{self, Handshake};
 use crate::peering::hello::hello_in;
 use crate::peering::peers::{self, Call, Verdict};
-use crate::peering::upgrade::{self, Admission, DialError, PeerProtocol, Revoked, Version};
+use crate::peering::upgrade::{Admission, DialError, PeerProtocol, Revoked, Version};
 use netbelt_protocols::defaults::RECONNECT;
 use netbelt_protocols::node_id::NodeId;
 
@@ -132,7 +133,7 @@ impl Call for RaftCall<'_> {
             if let Some(hello) = hello.filter(|_| self.lane == LaneKind::Main) {
                 members.record_reached(self.to, self.addr, hello.starts.latest());
             }
-            if let Some(forwarded) = upgrade::parse_header::<u64>(headers, &FORWARDED).filter(|id| *id < u64::MAX / 2) {
+            if let Some(forwarded) = parse_header::<u64>(headers, &FORWARDED).filter(|id| *id < u64::MAX / 2) {
                 self.from.next_request.fetch_max(forwarded + 1, Ordering::Relaxed);
             }
         }

@@ -16,9 +16,10 @@ use std::str::FromStr;
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 
-use super::upgrade::{Version, parse_header};
+use super::upgrade::Version;
 use crate::identity::data_dir::STORE_FORMAT;
 use crate::identity::known_peers::Hello;
+use crate::net::header::parse_header;
 use crate::net::peer_addrs::is_addr;
 
 const CLUSTER: HeaderName = HeaderName::from_static("netbelt-cluster");

@@ -22,7 +22,6 @@
 //! The number after the protocol name is the protocol version. A dialler that supports several versions lists them, separated by commas.
 //! The response names the selected version, or has status 426. Each side also rejects a release before [`OLDEST_PEER`].
 
-use std::str::FromStr;
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -42,6 +41,7 @@ use crate::http::reply::{Refusal, Reply, error, json};
 use crate::identity::data_dir::{FORMAT, VERSION};
 use crate::limits::quota::Quota;
 use crate::net::advertise::ServerAddress;
+use crate::net::header::parse_header;
 use crate::net::links::Links;
 use crate::net::session::Session;
 use crate::net::setting_names::SettingNames;
@@ -343,11 +343,6 @@ fn key_refusal(addr: &str, reason: String) -> DialError {
         reason,
         code: Some(KEY_REFUSAL.to_owned()),
     }
-}
-
-/// Returns `None` if the header is absent or invalid.
-pub(crate) fn parse_header<T: FromStr>(headers: &HeaderMap, header: &HeaderName) -> Option<T> {
-    headers.get(header)?.to_str().ok()?.parse().ok()
 }
 
 /// Returns the id that the sender of an upgrade request states.

@@ -23,10 +23,6 @@ use crate::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 use crate::mutant;
 use crate::wire::{WireError, put_sized};
 
-/// Encoded size of a lease.
-pub(super) const LEASE_BYTES: usize = 8 + 8 + 8 + 1;
-/// By how much a key is larger than in format 2, at most.
-pub(super) const EXTRA_ITEM_BYTES: usize = 2 + 8 + 8 + 9 + 1;
 pub(super) const EXTENSION_BYTES: usize = 8 * 7 + 1 + 4 + 64 + 16;
 /// Set in the number of leases if a list of alarms follows.
 const HAS_ALARMS: u64 = 1 << 63;

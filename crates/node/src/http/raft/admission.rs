@@ -14,9 +14,10 @@ use crate::http::reply::{Refusal, Reply, json};
 use crate::membership::copies;
 use crate::membership::endpoint::QUESTION;
 use crate::membership::peers::FORWARDED;
+use crate::net::header::parse_header;
 use crate::peering::hello::{ClientAddrs, hello_in, introduce};
 use crate::peering::peers;
-use crate::peering::upgrade::{self, parse_header};
+use crate::peering::upgrade;
 use crate::store::figures::Served;
 
 /// How long a step may hold a dial. This is half of the dialler's timeout.

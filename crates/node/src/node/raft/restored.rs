@@ -13,7 +13,7 @@ use bytes::{Buf, Bytes};
 use netbelt_base::helpers::unix_time;
 use netbelt_protocols::kv::exact_seed::ExactSeed;
 use netbelt_protocols::kv::record::Item;
-use netbelt_protocols::kv::room::bytes_on_disk;
+use netbelt_protocols::kv::sizes::bytes_on_disk;
 use netbelt_protocols::kv::staging::memory_of_key;
 use netbelt_protocols::kv::versions::skip_target;
 use netbelt_protocols::kv::{self, EncodedRequest};

@@ -8,7 +8,8 @@ use serde::de::DeserializeOwned;
 
 use super::{Roster, RosterProtocol, SETTINGS};
 use crate::net::advertise::ServerAddress;
-use crate::peering::upgrade::{self, DialError, parse_header};
+use crate::net::header::parse_header;
+use crate::peering::upgrade::{self, DialError};
 use netbelt_protocols::node_id::NodeId;
 
 const PAST: HeaderName = HeaderName::from_static("netbelt-past");
