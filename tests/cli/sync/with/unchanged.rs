@@ -64,15 +64,21 @@ fn write_to_a_replaced_file_is_found_although_no_path_has_changed() {
 
 #[test]
 #[ignore = "slow"]
-fn old_versions_expire_between_unchanged_peers() {
+fn version_beyond_its_age_starts_no_engine_and_is_left_to_gc() {
     let site = Site::new();
     site.shell("mkdir a; echo old >a/gone; echo other >a/stays");
-    site.run("once a --with ./b --keep 5s").expect(0);
+    site.once("a", "./b").expect(0);
     site.shell("rm a/gone");
-    site.run("once a --with ./b --keep 5s").expect(0);
-    site.shell("grep -r old b/.sync/chunks");
-    eventually("the old version to expire", || {
-        site.run("once a --with ./b --keep 5s").expect(0);
-        site.shell("grep -rl old b/.sync/chunks || true").is_empty().then_some(()).ok_or("it is kept")
+    let once = || {
+        let before = site.path("b/.sync/index").metadata().unwrap().modified().unwrap();
+        site.run("once a --with ./b --keep 1s").expect(0);
+        site.path("b/.sync/index").metadata().unwrap().modified().unwrap() == before
+    };
+    once();
+    let removed = std::time::Instant::now();
+    eventually("a late run without engines", || {
+        let is_late = removed.elapsed().as_secs() > 1;
+        (once() && once() && is_late).then_some(()).ok_or("they ran")
     });
+    site.shell("grep -r old b/.sync/chunks; host/bin/sync-peer gc b --keep 1s; ! grep -r old b/.sync/chunks");
 }
