@@ -1,7 +1,7 @@
 //! `sync-peer pair`: makes two directories trust each other after their users have compared a short code.
 
+use std::fs;
 use std::io::{self, BufRead, IsTerminal};
-use std::path::Path;
 use std::pin::pin;
 
 use netbelt_sync::peer::Error;
@@ -16,26 +16,38 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::args::Pair;
 use super::synchronise::listen;
+use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, OrFail, Output, stdio};
 use crate::tools::remedies::of_sync;
 use netbelt_base::threads;
 use netbelt_sync::peer::noise::HandshakeError;
 use netbelt_sync::peer::pairing::PairingMessage;
 
-/// Opens `dir`, and first creates and prepares it if necessary.
-pub(super) fn prepared(dir: &Path) -> Result<Home, Failure> {
-    match Origin::open(dir) {
-        Err(Error::Missing(_) | Error::Unprepared { .. }) => {
-            let whole = std::path::absolute(dir).and_then(|whole| check_new(&whole));
-            whole.or_local(|| format!("cannot prepare {}", dir.display()))?;
-            Home::init(dir, None, false)
+/// Creates and prepares the directory if necessary. A failure undoes that, because the path may be a mistake or a bare mount point.
+pub(super) async fn run(options: Pair, output: &Output) -> Result<(), Failure> {
+    let dir = options.dir.clone();
+    let is_missing = match Origin::open(&dir) {
+        Err(Error::Missing(_)) => true,
+        Err(Error::Unprepared { .. }) => false,
+        origin => {
+            return interruptible(pair(&origin.and_then(Origin::prepared).map_err(of_sync)?, options, output)).await;
         }
-        origin => origin.and_then(Origin::prepared),
+    };
+    std::path::absolute(&dir)
+        .and_then(|whole| check_new(&whole))
+        .or_local(|| format!("cannot prepare {}", dir.display()))?;
+    let home = Home::init(&dir, None, false).map_err(of_sync)?;
+    tracing::info!("{} {}", if is_missing { "created" } else { "prepared" }, dir.display());
+    let result = interruptible(pair(&home, options, output)).await;
+    if result.is_err() && !home.is_running() && home.peers().is_ok_and(|peers| peers.is_empty()) {
+        // The error of the pairing matters more than one of these.
+        let _ = fs::remove_dir_all(dir.join(".sync"));
+        let _ = is_missing.then(|| fs::remove_dir(&dir));
     }
-    .map_err(of_sync)
+    result
 }
 
-pub(super) async fn pair(home: &Home, options: Pair, output: &Output) -> Result<(), Failure> {
+async fn pair(home: &Home, options: Pair, output: &Output) -> Result<(), Failure> {
     let late = |what: &str| {
         let why = format!("{what} in time, so no peer was added: try again, or raise --timeout");
         Failure::new(Kind::Deadline, why)
