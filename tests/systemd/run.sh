@@ -38,10 +38,14 @@ power_off() {
 remove_all() { power_off && rm -r "$work"; }
 end_with remove_all
 mkdir "$work/root" "$work/shared"
-# init NUMBER: prints the process ID of a machine's systemd.
-init() { pgrep --parent "$(echo "$machines" | cut -d ' ' -f "$1")" --exact systemd; }
+# These take the number of a machine, and print the process ID of its unshare and of its systemd.
+machine() { echo "$machines" | cut -d ' ' -f "$1"; }
+init() { pgrep --parent "$(machine "$1")" --exact systemd; }
 # on NUMBER COMMAND...
-on() { target=$(init "$1") && shift && timeout --foreground 10m nsenter --target "$target" --all env -i PATH=/usr/local/bin:/usr/bin "$@"; }
+on() {
+    target=$(init "$1") && shift &&
+        timeout --foreground 10m nsenter --target "$target" --all env -i PATH=/usr/local/bin:/usr/bin:/usr/sbin "$@"
+}
 boot() {
     mkdir -p "$cgroup/$1"
     # shellcheck disable=SC2086
