@@ -75,10 +75,7 @@ fn version_beyond_its_age_starts_no_engine_and_is_left_to_gc() {
         site.path("b/.sync/index").metadata().unwrap().modified().unwrap() == before
     };
     once();
-    let removed = std::time::Instant::now();
-    eventually("a late run without engines", || {
-        let is_late = removed.elapsed().as_secs() > 1;
-        (once() && once() && is_late).then_some(()).ok_or("they ran")
-    });
+    site.shell("sleep 1.1"); // the age of the version
+    eventually("two runs without engines", || (once() && once()).then_some(()).ok_or("they ran"));
     site.shell("grep -r old b/.sync/chunks; host/bin/sync-peer gc b --keep 1s; ! grep -r old b/.sync/chunks");
 }
