@@ -17,6 +17,8 @@ use crate::exit::ExitWatch;
 
 /// The number of bytes that are kept of the end of a check's stderr.
 const KEPT_OUTPUT: usize = 200;
+/// The usual capacity of a pipe.
+const PIPE_BYTES: usize = 64 << 10;
 
 /// A running check. Dropping it kills its process group.
 pub struct Check {
@@ -67,16 +69,20 @@ impl Check {
     }
 
     async fn read_until_exit(&mut self, output: &mut Vec<u8>) {
-        let mut buffer = [0; 4096];
+        let mut buffer = vec![0; PIPE_BYTES];
+        let mut keep = |bytes: &[u8]| {
+            output.extend(bytes);
+            output.drain(..output.len().saturating_sub(KEPT_OUTPUT));
+        };
         loop {
             tokio::select! {
                 biased;
-                Ok(length @ 1..) = self.stderr.read(&mut buffer) => {
-                    output.extend(&buffer[..length]);
-                    output.drain(..output.len().saturating_sub(KEPT_OUTPUT));
-                }
-                () = self.exit.exited() => return,
+                Ok(length @ 1..) = self.stderr.read(&mut buffer) => keep(&buffer[..length]),
+                () = self.exit.exited() => break,
             }
         }
+        // The runtime can report the exit before the output.
+        let length = rustix::io::read(&self.stderr, &mut buffer[..]).unwrap_or_default();
+        keep(&buffer[..length]);
     }
 }
