@@ -3,7 +3,8 @@
 //! A small file arrives in one message. A large file is assembled from chunks in a temporary file. Chunks are copied from the previous
 //! version or from the store where possible, and only the rest is downloaded. Downloaded chunks survive a disconnect or a crash.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::io;
 use std::ops::Bound;
 
@@ -489,9 +490,10 @@ impl<F: FileSystem> Fetches<F> {
         shared: &mut Shared<F>,
         sought: &BTreeSet<ContentId>,
     ) -> io::Result<bool> {
-        let mut contents: Vec<_> = self.large.keys().copied().collect();
-        contents.sort_by_key(|content| self.large[content].size); // the smallest file gets the window first
-        for content in contents {
+        // The smallest file gets the window first. Most calls end after a few of thousands.
+        let mut contents: BinaryHeap<_> =
+            self.large.iter().map(|(content, assembly)| Reverse((assembly.size, *content))).collect();
+        while let Some(Reverse((_, content))) = contents.pop() {
             let mut assembly = self.large.remove(&content).expect("it is there");
             if !self.is_needed_elsewhere(&shared.history, &RelPath::root(), content) && !sought.contains(&content) {
                 self.abandon_outdated(shared, content, &assembly.temp)?;
