@@ -39,7 +39,9 @@ impl Protocol for Text {
         let len = match self {
             Self::Replica(_) | Self::Raft(_) | Self::Read(..) => http_response(input)?,
             Self::Redis => redis_response(input, b"+OK\r\n")?,
-            Self::RedisWait => redis_response(input, b"+OK\r\n:1\r\n")?,
+            Self::RedisWait => {
+                redis_response(input, b"+OK\r\n:1\r\n").or_else(|_| redis_response(input, b"+OK\r\n:2\r\n"))?
+            }
         };
         Ok(len.map(|len| Message { len, acknowledges: Some(0) }))
     }
