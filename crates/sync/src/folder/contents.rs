@@ -11,11 +11,16 @@ use super::manifest::{Manifest, content_of};
 use super::store::{Store, hash};
 use crate::merge::{ChunkId, ContentId, Entry, RelPath};
 
+/// The most further files that are tried for a content.
+const MAX_TWINS: usize = 3;
+
 /// An index of all file versions whose data is available in a synchronised directory.
 pub struct Contents<'a, F: FileSystem> {
     disk: &'a F,
     store: Store,
     files: BTreeMap<ContentId, RelPath>,
+    /// Further files with the same content, in case the one in `files` is damaged.
+    twins: BTreeMap<ContentId, Vec<RelPath>>,
     /// Those of `files` that have a list of chunks.
     large: BTreeSet<ContentId>,
     /// The path and offset of each chunk in the current files. Old versions are often rebuilt mostly from these chunks.
@@ -31,20 +36,30 @@ impl<'a, F: FileSystem> Contents<'a, F> {
             large.extend((size > WHOLE).then_some(content));
             Some((content, path.clone()))
         };
-        let mut files: BTreeMap<_, _> = tree.filter_map(file).collect();
+        let (mut files, mut twins) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+        for (content, path) in tree.filter_map(file) {
+            if let Some(twin) = files.insert(content, path) {
+                let known = twins.entry(content).or_default();
+                known.extend((known.len() < MAX_TWINS).then_some(twin));
+            }
+        }
         // Prefer the copy in `.sync/copies`, because the user may have changed the original file.
         for content in copied(disk)? {
             if files.insert(content, copy_of(content)).is_none() {
                 large.insert(content);
             }
         }
-        Ok(Self { disk, store: Store::open(disk)?, files, large, chunks: OnceCell::new() })
+        Ok(Self { disk, store: Store::open(disk)?, files, twins, large, chunks: OnceCell::new() })
+    }
+
+    fn paths(&self, content: ContentId) -> impl Iterator<Item = &RelPath> {
+        self.files.get(&content).into_iter().chain(self.twins.get(&content).into_iter().flatten())
     }
 
     /// Returns true if all chunks of a file version exist locally. Does not verify their hashes.
     pub fn has(&self, content: ContentId, size: u64) -> io::Result<bool> {
         let is_there = |path| matches!(self.disk.find(path), Ok(Some(stat)) if stat.size == size);
-        if size == 0 || self.files.get(&content).is_some_and(is_there) || self.store.has_content(self.disk, content)? {
+        if size == 0 || self.paths(content).any(is_there) || self.store.has_content(self.disk, content)? {
             return Ok(true);
         }
         // The store of old versions may hold only some chunks of a large file. Look for the other chunks in the user's current files.
@@ -84,18 +99,23 @@ impl<'a, F: FileSystem> Contents<'a, F> {
         };
         only.into_iter().chain(chunks.into_iter().map(move |(chunk, range)| {
             let len = (range.end - range.start) as usize;
-            let own = self.files.get(&content).map(|path| self.read(path, range.start, len)).transpose()?.flatten();
-            own.filter(|bytes| blake3::hash(bytes) == chunk.0)
-                .map_or_else(|| self.chunk(chunk, len), |bytes| Ok(Some(bytes)))
+            for path in self.paths(content) {
+                if let Some(bytes) = self.read(path, range.start, len)?.filter(|bytes| blake3::hash(bytes) == chunk.0) {
+                    return Ok(Some(bytes));
+                }
+            }
+            self.chunk(chunk, len)
         }))
     }
 
     fn small_file(&self, content: ContentId, size: u64) -> io::Result<Option<Vec<u8>>> {
-        let from_file = self.files.get(&content).map(|path| self.read(path, 0, size as usize)).transpose()?.flatten();
-        match from_file.filter(|bytes| content_of(ChunkId(blake3::hash(bytes).into())) == content) {
-            Some(bytes) => Ok(Some(bytes)),
-            None => self.store.read_content(self.disk, content),
+        let is_intact = |bytes: &Vec<u8>| content_of(ChunkId(blake3::hash(bytes).into())) == content;
+        for path in self.paths(content) {
+            if let Some(bytes) = self.read(path, 0, size as usize)?.filter(is_intact) {
+                return Ok(Some(bytes));
+            }
         }
+        self.store.read_content(self.disk, content)
     }
 
     /// Returns true if [`Self::copy`] would succeed. Reads only the chunks that are not known to be `intact`, and adds them.

@@ -118,3 +118,13 @@ fn restore_from_a_host_sends_texts_and_holes_compressed_unless_that_is_switched_
         assert!(bytes.contains(&sent), "{sent} bytes {option}");
     }
 }
+
+#[test]
+fn intact_file_is_restored_although_its_twin_is_damaged() {
+    let site = Site::new();
+    site.shell("mkdir a; seq 9 | tee a/small1 >a/small2; seq 30000 | tee a/large1 >a/large2");
+    site.run("once a --with ./b --send-only").expect(0);
+    site.shell("for name in small2 large2; do echo x | dd of=b/$name conv=notrunc; touch -r a/$name b/$name; done");
+    site.run("restore c . --with ./b").expect(0);
+    site.shell("diff -r a c");
+}
