@@ -1,4 +1,4 @@
-//! Dials and admits Raft peers during a connection [upgrade].
+//! Dials and admits Raft peers during a connection [upgrade](crate::peering::upgrade).
 //!
 //! Each side verifies the identity of the other before any message is exchanged. See [`handshake`].
 
