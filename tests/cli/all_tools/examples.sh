@@ -5,6 +5,7 @@
 set -eu
 [[ $$ = 1 && -z $(PATH=$PATH:/usr/sbin ip -o address 2>&1) ]] || { echo "needs its own namespaces"; exit 2; }
 example=$1 earlier=("${@:2}") root=$(dirname "$0")/../../.. bin=$PWD
+example=${example#*\* \* \* } # the schedule of a line for cron
 line=${example%% # *}
 mkdir home remote && cd home
 export PATH=$bin:$PATH:/usr/sbin HOME=$PWD
@@ -187,6 +188,7 @@ stand_ins() {
     *--id* | NODE_ID=*) raft-node keygen --out belt.key && program "$bin/my-service" 'exec sleep 600' ;;
     *:4001* | *:4002* | *.replica*) replica_cluster ;;
     *:7101*) bully_cluster ;;
+    *' once/backup'*) raft_cluster && raft-ctl once backup -- true ;;
     *raft-ctl* | *:7001* | belt-view*) raft_cluster ;;
     esac
 }
