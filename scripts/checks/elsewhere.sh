@@ -16,8 +16,7 @@ Runs the demo, the default tests, the long tests and the lessons with curl, or e
              a proxy, German, UTC+5:45, umask 002, and personal settings of git, curl and netbelt
   container  64 processors, IPv6 switched off, root with Docker's capabilities, 64 MB in /dev/shm, umask 077,
              and netbelt's default ports in use
-  unstable   a minimal Debian unstable with its Rust, uutils as coreutils, XFS, a /tmp that cannot run programs,
-             and an ordinary user
+  unstable   a minimal Debian unstable with uutils as coreutils, XFS, a /tmp that cannot run programs, and an ordinary user
 
 Tests may skip there. COMMIT selects another commit. WORK names a directory that keeps the clone and its build for the next run.
 END
@@ -34,11 +33,15 @@ check_out() {
     CARGO_HOME=$home/.cargo cargo fetch --quiet --locked --manifest-path "$clone/Cargo.toml"
 }
 
-# Gives an imitated machine its toolchain and its processors.
-imitate() {
+# Debian's own Rust can be older than the project requires.
+copy_toolchain() {
     mkdir -p "$home/rust"
     toolchain=$(rustc --print sysroot)
     [ -d "$home/rust/bin" ] || cp -R "$toolchain/bin" "$toolchain/lib" "$home/rust"
+}
+
+# Gives an imitated machine its processors.
+imitate() {
     # shellcheck disable=SC2086
     cc -shared -fPIC -DPROCESSORS=$processors $defines -o "$home/machine.so" "$root/scripts/checks/elsewhere.c"
 }
@@ -61,7 +64,7 @@ install_unstable() {
     # shellcheck disable=SC2016  # apt expands it
     mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | grep -m 1 '/debian/$') ||
         fail "apt knows no mirror of Debian: run this on Debian, after apt-get update"
-    packages=cargo,rustc,gcc,libc6-dev,git,curl,jq,procps,openssh-client,openssh-server,openssl,iproute2,zstd,python3,rust-coreutils
+    packages=gcc,libc6-dev,git,curl,jq,procps,openssh-client,openssh-server,openssl,iproute2,zstd,python3,rust-coreutils
     # The index of unstable expires in a week, and a caching mirror can be older. apt still checks its signature.
     mmdebstrap --quiet --variant=apt --include=$packages --aptopt='Acquire::Check-Valid-Until "false"' sid "$system" "$mirror"
     echo "elsewhere:*:$user:$user::/home/elsewhere:/bin/sh" >>"$system/etc/passwd"
@@ -124,8 +127,8 @@ on_unstable() {
     cd "$system"
     mount --move . /
     # shellcheck disable=SC2016
-    chroot . setpriv --reuid "$user" --regid "$user" --clear-groups env -i HOME=/home/elsewhere PATH=/usr/local/bin:/usr/bin:/bin \
-        sh -ec 'cd ~/netbelt; rustc --version; timeout --version; exec "$@"' sh "$@"
+    chroot . setpriv --reuid "$user" --regid "$user" --clear-groups env -i HOME=/home/elsewhere \
+        PATH=/home/elsewhere/rust/bin:/usr/local/bin:/usr/bin:/bin sh -ec 'cd ~/netbelt; rustc --version; timeout --version; exec "$@"' sh "$@"
 }
 
 # login COMMAND...: runs COMMAND with a new environment. The build keeps to the real number of processors.
@@ -174,6 +177,7 @@ if [ -z "${ELSEWHERE_HOME:-}" ]; then
     system=$(realpath "$work/$setting")
     end_with end_setting
     if [ "$setting" = unstable ]; then home=$system/home/elsewhere && mount_unstable; else home=$system && imitate; fi
+    copy_toolchain
     clone=$home/$folder
     check_out
     # In the background, so that a signal can end it.
