@@ -222,6 +222,8 @@ fn job_cannot_choose_the_program() {
         &["--shell", "echo $1\n"],
         &["--shell", "cd /x && \"{}\""],
         &["--colsep", ",", "{2}"],
+        &["--", "python3", "-c", "{}"],
+        &["python3"],
     ] {
         let refused = run(pool(&[&["work", "nats://127.0.0.1:1/q"], command].concat())).expect(2);
         assert!(refused.stderr.contains("only data") || refused.stderr.contains("must not choose"), "{refused:?}");

@@ -1,7 +1,7 @@
 //! Finds the code in a command of an interpreter that is not a shell. No quoting is right for all of these languages.
 
 use super::programs::unwrapped;
-use super::scan::Word;
+use super::scan::{Script, Word};
 
 /// The command line of an interpreter. Each string lists the letters of short options.
 struct Interpreter {
@@ -41,7 +41,8 @@ fn interpreter(name: &[u8]) -> Option<Interpreter> {
 /// The places from which an interpreter takes its code.
 pub(super) struct Code<'a> {
     pub(super) words: Vec<&'a Word>,
-    pub(super) is_on_stdin: bool,
+    pub(super) file: Option<&'a Word>,
+    is_on_stdin: bool,
     /// A command that passes the job as an argument.
     pub(super) example: &'static str,
 }
@@ -52,6 +53,18 @@ pub(super) fn code(words: &[Word]) -> Vec<Code<'_>> {
     let is_find = words.first().is_some_and(|program| program.name() == b"find");
     let is_action = |word: &Word| is_find && (word.text.starts_with(b"-exec") || word.text.starts_with(b"-ok"));
     words.split(is_action).filter_map(|command| of_interpreter(unwrapped(command))).collect()
+}
+
+/// Like [`code`], for the script's command `nth`. The words include those that its pipeline passes as code on stdin.
+pub(super) fn code_in(script: &Script, nth: usize) -> Vec<Code<'_>> {
+    let command = &script.commands[nth];
+    let mut all = code(&command.words);
+    for code in all.iter_mut().filter(|code| code.is_on_stdin) {
+        for stage in script.commands[..=nth].iter().filter(|stage| stage.pipeline == command.pipeline) {
+            code.words.extend(stage.inputs.iter().chain(stage.words.iter().filter(|_| stage.is_echo())));
+        }
+    }
+    all
 }
 
 fn is_stdin(file: &Word) -> bool {
@@ -102,7 +115,8 @@ fn of_interpreter(words: &[Word]) -> Option<Code<'_>> {
     }
     let is_on_stdin = file.map_or(!runs_operand, is_stdin) && (runs_operand || code.is_empty());
     code.extend(operand.filter(|_| code.is_empty() && file.is_none()));
-    Some(Code { words: code, is_on_stdin, example })
+    let file = file.filter(|_| runs_operand || code.is_empty());
+    Some(Code { words: code, file, is_on_stdin, example })
 }
 
 #[cfg(test)]
