@@ -17,7 +17,7 @@ fn saved_greeting(network: &Network) -> String {
 }
 
 #[test]
-fn lifetime_survives_restart_and_a_shorter_one_expires_the_value() {
+fn lifetime_survives_restart_without_the_option_and_a_shorter_one_expires_the_value() {
     let home = tempfile::tempdir().unwrap();
     let file = |name: &str| home.path().join(name).to_str().unwrap().to_owned();
     let start = |state, more: &[&str]| Server::start(node_command(&[&["--state", &file(state)], more].concat()));
@@ -25,13 +25,17 @@ fn lifetime_survives_restart_and_a_shorter_one_expires_the_value() {
     let put = run(configure(dht_put(), node.addr, home.path(), &["x", "1", "--json"])).expect(0).json();
     node.stop();
 
-    // A handover shows the lifetime that the restarted node has in memory.
     let mut node = start("first", &["--lifetime", "30d"]);
+    node.stop();
+    assert!(!node.process.err.text().contains("lifetime"), "{}", node.process.err.text());
+
+    // A handover shows the lifetime that the restarted node has in memory.
+    let mut node = start("first", &[]);
+    node.process.err.line_with("they keep it, but new values expire in 2h");
     let mut second = start("second", &["--lifetime", "60d", "--bootstrap", &node.addr.to_string()]);
     second.process.out.event("stored");
     second.stop();
     node.stop();
-    assert!(!node.process.err.text().contains("lifetime"), "{}", node.process.err.text());
     let values = fs::read_to_string(file("second.values")).unwrap();
     let line: Value = serde_json::from_str(values.lines().next().unwrap()).unwrap();
     let seconds = line["expires"].as_u64().unwrap() - put["seq"].as_u64().unwrap() / 1000;

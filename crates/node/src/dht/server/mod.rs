@@ -41,6 +41,7 @@ pub struct NodeConfig {
     /// If true, the node responds to no queries and stores no values (BEP 43).
     pub read_only: bool,
     /// How long the node keeps a value after it was last stored. The default is two hours, and the maximum is ten years.
+    /// Without it, the values in `state` keep their expiry times.
     pub lifetime: Option<Duration>,
 }
 
@@ -89,8 +90,8 @@ impl Node {
         config: NodeConfig,
         observer: impl Fn(Notice<'_>) + Send + Sync + 'static,
     ) -> Result<Self, Error> {
-        let NodeConfig { listen, bootstrap, state: path, keep, read_only, lifetime } = config;
-        let lifetime = lifetime.unwrap_or(LIFETIME).min(MAX_LIFETIME);
+        let NodeConfig { listen, bootstrap, state: path, keep, read_only, lifetime: given } = config;
+        let lifetime = given.unwrap_or(LIFETIME).min(MAX_LIFETIME);
         let observer: Observer = Arc::new(observer);
         let kept = keep.as_deref().map(|path| keep::read(path, &observer)).transpose()?;
         let udp = Udp::bind(&listen, &resolve(&listen).await.map_err(BindError::from)?)?;
@@ -114,7 +115,8 @@ impl Node {
         if let Some(file) = file.as_mut().filter(|_| state != saved) {
             file.write(&state)?;
         }
-        let values = path.as_deref().map(|path| ValuesFile::open(path, &mut machine, lifetime)).transpose()?;
+        let values =
+            path.as_deref().map(|path| ValuesFile::open(path, &mut machine, given.and(Some(lifetime)))).transpose()?;
 
         let (node, mut tasks) = NodeHandle::start(machine, udp.clone(), false, observer.clone()).await?;
         let (handle, metrics) = (node.handle.clone(), udp.metrics().clone());

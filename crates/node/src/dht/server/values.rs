@@ -24,7 +24,7 @@ use netbelt_base::helpers::unix_time;
 use netbelt_base::line_reader::{Line, LineReader};
 use netbelt_base::threads;
 use netbelt_protocols::dht::record;
-use netbelt_protocols::kademlia::{Kademlia, StoredItem};
+use netbelt_protocols::kademlia::{Kademlia, LIFETIME, StoredItem};
 use netbelt_protocols::protocol::Time;
 
 const MAX_LINE_BYTES: usize = 4096;
@@ -59,8 +59,9 @@ struct Origin {
 }
 
 impl ValuesFile {
-    /// Opens or creates the values file next to the state file `state`, and loads its items into `node`.
-    pub(super) fn open(state: &Path, node: &mut Kademlia, lifetime: Duration) -> Result<Self, Error> {
+    /// Opens or creates the values file next to the state file `state`, and loads its items into `node`. They keep their expiry times,
+    /// unless an explicit `lifetime` is shorter.
+    pub(super) fn open(state: &Path, node: &mut Kademlia, lifetime: Option<Duration>) -> Result<Self, Error> {
         let path = state.with_added_extension("values");
         let failed = Error::file("use", &path);
         let file = File::options().read(true).write(true).create(true).truncate(false).mode(0o600).open(&path);
@@ -74,7 +75,10 @@ impl ValuesFile {
                     end = u64::MAX - reader.get_mut().limit();
                     parse(&line, now).map(|stored| {
                         longest = longest.max(stored.expires.since_epoch());
-                        StoredItem { expires: stored.expires.min(Time::ZERO + lifetime), ..stored }
+                        StoredItem {
+                            expires: stored.expires.min(Time::ZERO + lifetime.unwrap_or(MAX_LIFETIME)),
+                            ..stored
+                        }
                     })
                 }
                 Line::TooLong(_) => None,
@@ -88,11 +92,13 @@ impl ValuesFile {
                 unrestored += usize::from(!node.restore(&one));
             }
         }
-        if longest > lifetime + CLOCK_SLACK {
-            let lifetime = humantime::format_duration(lifetime);
+        let own = lifetime.unwrap_or(LIFETIME);
+        if longest > own + CLOCK_SLACK {
             tracing::warn!(
-                "{} has values with a longer lifetime than this node's: they expire in {lifetime}",
-                path.display()
+                "{} has values with a longer lifetime than this node's: {} expire in {}",
+                path.display(),
+                if lifetime.is_some() { "they" } else { "they keep it, but new values" },
+                humantime::format_duration(own)
             );
         }
         if damaged > 0 {
