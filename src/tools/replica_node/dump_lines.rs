@@ -20,6 +20,14 @@ const SPOOL_FAILED: &str = "cannot keep the keys in a temporary file (TMPDIR set
 /// The term and the offset of a write. They are zero in a dump.
 type Position = (u64, u64);
 
+#[derive(Clone, Copy)]
+pub(super) enum End {
+    Empty,
+    /// The last line announces a further one.
+    Cut,
+    Whole,
+}
+
 pub(super) struct Dump {
     /// A copy of the lines, because a file can change, and stdin cannot be read again.
     spool: BufWriter<SpooledTempFile>,
@@ -34,25 +42,30 @@ impl Dump {
         Self { spool, newest: HashMap::new(), is_newest: Vec::new() }
     }
 
-    pub(super) fn read(&mut self, from: impl Read, file: &Path) -> Result<(), Failure> {
+    /// Adds the lines of a file, and returns how it ends.
+    pub(super) fn read(&mut self, from: impl Read, file: &Path) -> Result<End, Failure> {
+        let mut end = End::Empty;
         for (number, line) in (1..).zip(text::Lines::new(from, MAX_LINE_BYTES)) {
             let added = match line.or_local(|| unreadable(file))? {
                 line_reader::Line::TooLong(_) => Err(Failure::new(Kind::No, "it is longer than 2 MiB")),
                 line_reader::Line::Whole(line) | line_reader::Line::Unterminated(line) => self.add(&line, file),
             };
-            added.map_err(|failure| failure.context(format!("{}, line {number}", file.display())))?;
+            end =
+                added.map_err(|failure| failure.context(format!("{}, line {number}", file.display())))?.unwrap_or(end);
         }
-        Ok(())
+        Ok(end)
     }
 
-    fn add(&mut self, line: &[u8], file: &Path) -> Result<(), Failure> {
-        let text = str::from_utf8(line).or_fail(Kind::Local)?;
+    /// Returns how a file ends if this is its last line, or `None` for a blank line.
+    fn add(&mut self, line: &[u8], file: &Path) -> Result<Option<End>, Failure> {
+        let text = str::from_utf8(line).or_fail(Kind::No)?;
         if text.trim().is_empty() {
-            return Ok(());
+            return Ok(None);
         }
-        let Line { key, value, deleted, term, offset, complete } = serde_json::from_str(text).or_fail(Kind::No)?;
+        let Line { key, value, deleted, term, offset, complete, more } =
+            serde_json::from_str(text).or_fail(Kind::No)?;
         let invalid = |why: String| Err(Failure::new(Kind::No, why));
-        match key {
+        let added = match key {
             Some(key) if key.is_empty() && deleted => Ok(()), // a skip of versions that was rolled back
             Some(key) if !(1..=MAX_KEY_BYTES).contains(&key.len()) => {
                 invalid(format!("a key has 1 to {MAX_KEY_BYTES} bytes, this one has {}", key.len()))
@@ -70,7 +83,8 @@ impl Dump {
                 Ok(())
             }
             _ => invalid(Line::EXPECTED.to_owned()),
-        }
+        };
+        added.map(|()| Some(if more { End::Cut } else { End::Whole }))
     }
 
     /// The files may be out of order: a shell sorts 10-5.jsonl before 9-3.jsonl.

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use serde_json::json;
 
 use super::args::NAME;
-use super::dump_lines::{Dump, unreadable};
+use super::dump_lines::{Dump, End, unreadable};
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, OrFail, Output, args, stdio};
 use crate::tools::key_options::KeyFiles;
@@ -25,7 +25,7 @@ use netbelt_node::admin::restore::{self, OnDone};
     replica-node restore 127.0.0.1:4001 node-1.replica/rejected/*.jsonl\n  \
     jq -c 'select(.acknowledged)' node-1.replica/rejected/*.jsonl |\n    \
     replica-node restore 127.0.0.1:4001 --force\n\n\
-    Exit codes: 0 done, 1 a line or a key is not valid, 2 wrong command line,\n\
+    Exit codes: 0 done, 1 a file is invalid or incomplete, 2 wrong command line,\n\
     3 no node or no leader, 6 a file cannot be read")]
 pub(super) struct Options {
     /// Address of any node; the writes go to its leader
@@ -38,6 +38,9 @@ pub(super) struct Options {
     /// writes only keys that do not exist
     #[arg(long)]
     force: bool,
+    /// Accept an empty file, or a dump that is cut or filtered
+    #[arg(long)]
+    partial: bool,
     #[command(flatten)]
     keys: KeyFiles,
 }
@@ -46,10 +49,22 @@ pub(super) struct Options {
 pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failure> {
     let mut dump = Dump::new();
     for file in &options.files {
-        if file.as_os_str() == "-" {
-            dump.read(stdio::stdin(), Path::new("stdin"))?;
+        let is_stdin = file.as_os_str() == "-";
+        let name = if is_stdin { Path::new("stdin") } else { file };
+        let end = if is_stdin {
+            dump.read(stdio::stdin(), name)?
         } else {
-            dump.read(File::open(file).or_local(|| unreadable(file))?, file)?;
+            dump.read(File::open(file).or_local(|| unreadable(file))?, name)?
+        };
+        let fault = match end {
+            End::Cut => Some("lacks the last line of its dump"),
+            // A filter in a pipe may select no line.
+            End::Empty => (!is_stdin).then_some("is empty, as after a failed dump"),
+            End::Whole => None,
+        };
+        if let Some(fault) = fault.filter(|_| !options.partial) {
+            let failure = Failure::new(Kind::No, format!("{} {fault}", name.display()));
+            return Err(failure.remedy(". Use a complete dump, or pass --partial"));
         }
     }
     let client = client::resolved(std::slice::from_ref(&options.node), NAME, &options.keys, None).await?;

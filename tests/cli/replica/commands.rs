@@ -23,8 +23,8 @@ fn dumped_data_can_be_restored_on_another_node() {
     let addr = first.addr.to_string();
     let dump = replica(&["dump", &addr]).expect(0).stdout;
     let lines = [
-        "{\"key\":\"a/b %\",\"value\":{\"x\": 1.0}}\n",
-        "{\"key\":\"nothing\",\"value\":null}\n",
+        "{\"key\":\"a/b %\",\"value\":{\"x\": 1.0},\"more\":true}\n",
+        "{\"key\":\"nothing\",\"value\":null,\"more\":true}\n",
         "{\"key\":\"user/é\",\"value\":\"\\u00e9\"}\n",
     ];
     assert_eq!(dump, lines.concat());
@@ -41,8 +41,33 @@ fn dumped_data_can_be_restored_on_another_node() {
     let summary = replica(&[&restore[..], &["--force", "--json"]].concat()).expect(0).stdout;
     let summary: Value = serde_json::from_str(&summary).unwrap();
     assert_eq!(summary, json!({ "event": "summary", "written": 3, "deleted": 0, "kept": 0, "interrupted": false }));
-    let own = "{\"key\":\"own\",\"value\":1}\n";
+    let own = "{\"key\":\"own\",\"value\":1,\"more\":true}\n";
     assert_eq!(replica(&["dump", &addr]).expect(0).stdout, [lines[0], lines[1], own, lines[2]].concat());
+}
+
+#[test]
+fn cut_or_empty_dump_is_restored_only_with_partial() {
+    let (first, dir) = single_node();
+    for key in ["a", "b", "c"] {
+        put(&first, &format!("/key/{key}"), "1").expect(200);
+    }
+    let dump = replica(&["dump", &first.addr.to_string()]).expect(0).stdout;
+    let (second, _dir) = single_node();
+    let addr = second.addr.to_string();
+    let [whole, cut] = ["whole", "cut"].map(|name| dir.path().join(name).to_str().unwrap().to_owned());
+    fs::write(&whole, format!("{dump}\n")).unwrap();
+    let two_lines = String::from_iter(dump.split_inclusive('\n').take(2));
+    for (text, why) in [
+        ("", "cut is empty"),
+        (two_lines.trim_end(), "cut lacks the last line"),
+        (&format!("{two_lines}\r\n"), "cut lacks the last line"),
+    ] {
+        fs::write(&cut, text).unwrap();
+        replica(&["restore", &addr, &cut, &whole]).expect(1).expect_stderr(&[why, "--partial"]);
+    }
+    assert_eq!(replica(&["restore", &addr]).expect(0).stdout, "0 keys written\n", "a filter may select nothing");
+    assert_eq!(replica(&["restore", &addr, &cut, "--partial"]).expect(0).stdout, "2 keys written\n");
+    assert!(replica(&["restore", &addr, &whole]).expect(0).stdout.starts_with("1 key written, 2 kept"));
 }
 
 #[test]
@@ -84,7 +109,7 @@ fn restore_of_many_batches_writes_the_newest_value_of_each_key_and_checks_sizes_
     }
     fs::write(&file, lines(1) + &lines(2)).unwrap();
     assert_eq!(replica(&restore).expect(0).stdout, "2500 keys written\n");
-    assert!(replica(&["dump", &addr]).expect(0).stdout == lines(2));
+    assert!(replica(&["dump", &addr]).expect(0).stdout.replace(",\"more\":true", "") == lines(2));
     let post = |body: &str| crate::common::http::send_request(node.addr, "POST", "/keys", body).unwrap();
     post(&lines(3)).expect(413);
     assert!(post("{\"key\":\"0000\",\"value\":3}\n{\"key\":\"a\"}").expect(400).error().starts_with("line 2"));
@@ -111,5 +136,5 @@ fn data_can_be_dumped_through_follower() {
     assert!(table.contains("cannot connect to"), "{table}");
     replica(&["status", &down]).expect(3).expect_stderr(&["no node answers"]);
     replica(&["dump", &down]).expect(3).expect_stderr(&["cannot connect to"]);
-    replica(&["restore", &down, "/dev/null"]).expect(3).expect_stderr(&["cannot connect to"]);
+    replica(&["restore", &down, "/dev/null", "--partial"]).expect(3).expect_stderr(&["cannot connect to"]);
 }

@@ -48,10 +48,13 @@ fn assert_replicas_open(sample: &str) {
     replicas.wait_for(leader, "lonely", Some(r#""rolled back""#));
 }
 
-fn replica_dump(replicas: &Replicas, leader: usize) -> String {
+#[track_caller]
+fn assert_has_dump(replicas: &Replicas, leader: usize, sample: &str) {
     let mut dump = replica_node();
     dump.args(["dump", &replicas.addr(leader).to_string()]);
-    run(dump).expect(0).stdout
+    let [new, old] = [run(dump).expect(0).stdout, sample_text(sample, "dump.jsonl")];
+    let items = |dump: String| dump.replace(r#","more":true"#, "");
+    assert_eq!(items(new), items(old));
 }
 
 #[test]
@@ -77,7 +80,7 @@ fn assert_in_sync_replicas_open(sample: &str) {
     replicas.start(1);
     replicas.wait_same();
     let leader = replicas.leader();
-    assert_eq!(replica_dump(&replicas, leader), sample_text(sample, "dump.jsonl"));
+    assert_has_dump(&replicas, leader, sample);
     assert_eq!(replicas.get(leader, "/key/skipped").header("etag"), Some(r#""1000001""#));
 }
 
@@ -93,5 +96,5 @@ fn assert_dump_restores(sample: &str) {
     let mut restore = replica_node();
     restore.args(["restore", &replicas.addr(replicas.leader()).to_string()]).arg(sample_path(sample, "dump.jsonl"));
     run(restore).expect(0);
-    assert_eq!(replica_dump(&replicas, 0), sample_text(sample, "dump.jsonl"));
+    assert_has_dump(&replicas, 0, sample);
 }

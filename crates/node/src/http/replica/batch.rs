@@ -31,6 +31,9 @@ pub struct Line<'a> {
     pub term: Option<u64>,
     pub offset: Option<u64>,
     pub complete: Option<bool>,
+    /// True if the dump had a further line.
+    #[serde(default)]
+    pub more: bool,
 }
 
 impl Line<'_> {

@@ -21,6 +21,9 @@ use netbelt_protocols::replica::{Replica, RoleName};
 struct Item<'a> {
     key: &'a str,
     value: &'a RawValue,
+    /// True in all lines but the last, so that a restore notices a cut file.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    more: bool,
 }
 
 pub(super) async fn start(node: &ReplicaApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
@@ -53,7 +56,7 @@ async fn send(items: Vec<(Bytes, Bytes)>, parts: mpsc::Sender<Part>) {
     let mut items = items.into_iter().peekable();
     while let Some((key, value)) = items.next() {
         let start = lines.len();
-        let line = Item { key: &text(&key), value: &json_of(&value) };
+        let line = Item { key: &text(&key), value: &json_of(&value), more: items.peek().is_some() };
         serde_json::to_writer(&mut lines, &line).expect("it is written to memory");
         // Raw JSON can contain line breaks between tokens. Replace them with spaces to keep one item per line.
         lines[start..].iter_mut().filter(|byte| matches!(**byte, b'\n' | b'\r')).for_each(|byte| *byte = b' ');
