@@ -178,12 +178,12 @@ class Bench:
 
         for number, build in enumerate(self.builds):
             shell(f"{build}/sync-peer once source --with ./backup{number} --send-only --timeout 1h")
-            script = f"PATH=$PWD:{build}:$PATH sync-peer restore copy . --with host:$PWD/backup{number}"
+            script = f"PATH=$PWD:{build}:$PATH sync-peer restore copy . --with host:$PWD/backup{number} --compress"
             yield build, partial(run, script)
         yield PEER, lambda: run("rsync -azS -e ./rsh host:source/ copy")
 
     def row_texts(self) -> Iterator[tuple[str, Run]]:
-        """2,000 texts of 3 kB from another host: sync-peer restore, and rsync -azS"""
+        """2,000 texts of 3 kB from another host: sync-peer restore --compress, and rsync -azS"""
         words, rng = "".join(page.read_text() for page in sorted(ROOT.glob("docs/*.md"))).split(" "), random.Random(1)
         os.mkdir("source")
         for file in range(2000 * self.size):
@@ -191,7 +191,7 @@ class Bench:
         return self.of_restores()
 
     def row_sparse(self) -> Iterator[tuple[str, Run]]:
-        """A sparse file of 200 MB from another host: sync-peer restore, and rsync -azS"""
+        """A sparse file of 200 MB from another host: sync-peer restore --compress, and rsync -azS"""
         shell(f"mkdir source; head -c 30000 /dev/urandom >source/file; truncate -s {200 * self.size}MB source/file")
         return self.of_restores()
 

@@ -50,7 +50,7 @@ pub(super) fn config(keep: Keep) -> Config {
         yes_delete: None,
         has_guard: true,
         receives_only: None,
-        compresses: true,
+        compresses: false,
         expects_peer: false,
         verifies_peers: false,
         describe,
@@ -156,7 +156,7 @@ async fn synchronise_one(
         yes_delete: run.yes_delete,
         has_guard: !run.no_delete_guard,
         receives_only: Some(run.receive_only),
-        compresses: !run.no_compression,
+        compresses: run.compress,
         verifies_peers: once.is_some(),
         ..config(run.history.into())
     };

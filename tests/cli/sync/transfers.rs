@@ -43,9 +43,10 @@ fn sent_bytes(options: &[&str]) -> u64 {
 }
 
 #[test]
-fn text_is_compressed_unless_switched_off() {
-    let [with, without] = [sent_bytes(&[]), sent_bytes(&["--no-compression"])];
-    assert!(with < 100_000 && without > 300_000, "{with} and {without} bytes");
+fn text_is_compressed_only_with_the_option() {
+    let options: [&[&str]; 3] = [&["--compress"], &[], &["--compress", "--no-compression"]];
+    let bytes @ [with, default, cancelled] = options.map(sent_bytes);
+    assert!(with < 100_000 && default > 300_000 && cancelled > 300_000, "{bytes:?}");
 }
 
 /// The events fit into one batch. The wait for further batches has a time limit, so the unit tests check it in virtual time.

@@ -22,7 +22,7 @@ fn running_mirror_gets_no_ignored_content_while_another_peer_does() {
     let site = Site::new();
     site.shell("mkdir docs; echo .env >docs/.gitignore; echo first-secret >docs/.env");
     site.set_ssh(&format!("({SSH}) | tee -a wire"));
-    let _mirror = site.start("run stick --with web:../docs --receive-only --gitignore --no-compression");
+    let _mirror = site.start("run stick --with web:../docs --receive-only --gitignore --compress");
     site.wait_for("stick/.gitignore");
     site.once("desktop", "docs").expect(0);
     assert_eq!(site.shell("cat desktop/.env; echo next-secret >docs/.env; echo public >docs/a"), "first-secret");

@@ -103,15 +103,16 @@ fn backup_restore_and_verify_show_a_bar_only_on_a_terminal() {
 }
 
 #[test]
-fn restore_from_a_host_sends_texts_and_holes_compressed_unless_that_is_switched_off() {
+fn restore_from_a_host_omits_holes_and_compresses_only_with_the_option() {
     let site = Site::new();
     site.shell("mkdir docs; yes a line | head -c 300000 >docs/text; truncate -s 3M docs/sparse");
+    site.shell("echo a >docs/small; truncate -s 9000 docs/small; truncate -s 1000000 docs/ends; echo b >>docs/ends");
     site.run("once docs --with host:b --send-only").expect(0);
     site.set_ssh(&SSH.replace(
         "cd host && HOME=$PWD PATH=$PWD/bin exec /bin/sh -c \"exec $1\"",
         "cd host && HOME=$PWD PATH=$PWD/bin /bin/sh -c \"$1\" | tee ../sent",
     ));
-    for (dir, option, bytes) in [("small", "", 0..10_000), ("large", "--no-compression", 3_000_000..4_000_000)] {
+    for (dir, option, bytes) in [("small", "--compress", 0..10_000), ("large", "", 300_000..320_000)] {
         site.run(&format!("restore {dir} . --with host:b {option}")).expect(0);
         site.shell(&format!("diff -r docs {dir}"));
         let sent = site.path("sent").metadata().unwrap().len();

@@ -1,4 +1,4 @@
-//! Compresses the contents of a restore as one zstd stream. Small texts and holes shrink far more that way than file by file.
+//! Compresses the contents of a restore as one zstd stream. Small texts shrink far more that way than file by file.
 
 use std::io::{self, Write};
 use std::pin::Pin;
@@ -58,6 +58,11 @@ impl<W: AsyncWrite + Unpin> Sender<W> {
         } else {
             Ok(())
         }
+    }
+
+    /// Counts `bytes` that the stream omits as input.
+    pub(super) fn count_omitted(&mut self, bytes: usize) {
+        self.unflushed += bytes;
     }
 
     /// The stream needs no end, because the receiver knows its length.

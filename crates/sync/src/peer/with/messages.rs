@@ -79,6 +79,9 @@ pub(super) enum Query {
         /// The pieces of a list of attributes follow the missing paths.
         #[serde(default)]
         with_attributes: bool,
+        /// The contents can have pieces that are marked with [`ZEROS`].
+        #[serde(default)]
+        with_holes: bool,
         /// The contents come as one zstd stream.
         #[serde(default)]
         compresses: bool,
@@ -99,10 +102,14 @@ pub(super) enum Query {
     PeerUnchanged,
 }
 
+/// This bit in the length of a content's piece means that its bytes are all zero, and do not follow.
+pub(super) const ZEROS: u32 = 1 << 31;
+
 /// The choices of a [`Query::Retrieve`].
 #[derive(Clone, Copy, Default)]
 pub(super) struct Form {
     pub(super) with_attributes: bool,
+    pub(super) with_holes: bool,
     pub(super) compresses: bool,
 }
 

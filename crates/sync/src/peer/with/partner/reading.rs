@@ -41,9 +41,10 @@ impl Partner {
             root: &self.dir,
             mode: sides.there.source_mode.or(sides.there.mode),
             is_backup: sides.there.is_backup() && !selections.iter().any(|selection| selection.reverted),
-            // An agent of 0.7.0 can do neither.
+            // An agent of 0.7.0 can do none of these.
             form: Form {
                 with_attributes: sides.there.sends_reports,
+                with_holes: sides.there.sends_reports,
                 compresses: sides.there.sends_reports && options.compresses && self.target.host.is_some(),
             },
             options,

@@ -27,7 +27,7 @@ impl Listing {
     pub(super) async fn request(
         ssh: &mut Ssh,
         selection: &Selection,
-        Form { with_attributes, compresses }: Form,
+        Form { with_attributes, with_holes, compresses }: Form,
     ) -> io::Result<Self> {
         let (Selection { path, at, reverted }, from) = (selection.clone(), &mut ssh.output.0);
         let query = Query::Retrieve {
@@ -37,6 +37,7 @@ impl Listing {
             with_parents: true,
             with_run: true,
             with_attributes,
+            with_holes,
             compresses,
         };
         send(&mut ssh.input, &query).await?;

@@ -15,7 +15,7 @@ use crate::folder::{Disk, FileSystem, Hasher, MAX_CHUNK, is_absent};
 use crate::merge::{ContentId, Entry, RelPath};
 use crate::peer::past::size_of;
 use crate::peer::status::{Amount, Progress};
-use crate::peer::with::messages::LONG_TIMEOUT;
+use crate::peer::with::messages::{LONG_TIMEOUT, ZEROS};
 use crate::sync::Flush;
 
 const LACKING: &str =
@@ -206,12 +206,18 @@ impl<O: FnMut(&RelPath, Outcome)> Drop for Writer<'_, O> {
 
 /// Reads the next piece of a content of which `left` bytes remain. Returns false at its end.
 async fn read_piece(from: &mut (impl AsyncRead + Unpin), left: u64, piece: &mut Vec<u8>) -> io::Result<bool> {
-    let length @ 1.. = timeout(LONG_TIMEOUT, from.read_u32()).await?? else { return Ok(false) };
-    if length > MAX_CHUNK || u64::from(length) > left {
+    let head @ 1.. = timeout(LONG_TIMEOUT, from.read_u32()).await?? else { return Ok(false) };
+    let length = head & !ZEROS;
+    if !(1..=MAX_CHUNK).contains(&length) || u64::from(length) > left {
         return Err(io::ErrorKind::InvalidData.into());
     }
     piece.resize(length as usize, 0);
-    timeout(LONG_TIMEOUT, from.read_exact(piece)).await?.map(|_| true)
+    if head & ZEROS == 0 {
+        timeout(LONG_TIMEOUT, from.read_exact(piece)).await??;
+    } else {
+        piece.fill(0);
+    }
+    Ok(true)
 }
 
 async fn receive(from: &mut (impl AsyncRead + Unpin), size: u64) -> io::Result<Vec<u8>> {
