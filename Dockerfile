@@ -8,9 +8,7 @@
 # `scripts/static.sh --etcd target/image-etcd`.
 
 FROM scratch AS base
-# With INSECURE and PORT, a node listens on all addresses of its container, because other containers cannot reach its loopback. Ports
-# that are not published are reachable only from the networks of the container. With a key file, the node serves only holders of the key.
-ENV PATH=/ DATA_DIR=/data INSECURE=unless-key
+ENV PATH=/ DATA_DIR=/data
 USER 65532:65532
 VOLUME /data
 CMD ["netbelt", "node"]

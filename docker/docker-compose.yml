@@ -1,6 +1,6 @@
 # Three Raft nodes without a key at localhost:3001, 3002 and 3003, and a live view of them on http://localhost:7070.
 #
-#   docker compose up -d --wait         # first compiles for 5 to 25 minutes; --wait needs Compose 2
+#   docker compose up -d --wait         # first compiles the tools; --wait needs Compose 2
 #   curl -d '{"key":"foo","value":"bar"}' localhost:3001/kv
 #   curl localhost:3003/kv/foo
 #   docker compose kill node1           # `start node1` brings it back
@@ -29,17 +29,17 @@ services:
   node1:
     <<: *node
     build: .. # only here, because parallel builds of one image can collide
-    environment: { NODE_ID: node1, PEER_IDS: "node2:3000,node3:3000", PORT: "3000", RAFT_NODES: "127.0.0.1:3000" }
+    environment: { INSECURE: unless-key, NODE_ID: node1, PEER_IDS: "node2:3000,node3:3000", PORT: "3000", RAFT_NODES: "127.0.0.1:3000" }
     ports: ["127.0.0.1:3001:3000"]
     volumes: ["node1:/data"]
   node2:
     <<: *node
-    environment: { NODE_ID: node2, PEER_IDS: "node1:3000,node3:3000", PORT: "3000", RAFT_NODES: "127.0.0.1:3000" }
+    environment: { INSECURE: unless-key, NODE_ID: node2, PEER_IDS: "node1:3000,node3:3000", PORT: "3000", RAFT_NODES: "127.0.0.1:3000" }
     ports: ["127.0.0.1:3002:3000"]
     volumes: ["node2:/data"]
   node3:
     <<: *node
-    environment: { NODE_ID: node3, PEER_IDS: "node1:3000,node2:3000", PORT: "3000", RAFT_NODES: "127.0.0.1:3000" }
+    environment: { INSECURE: unless-key, NODE_ID: node3, PEER_IDS: "node1:3000,node2:3000", PORT: "3000", RAFT_NODES: "127.0.0.1:3000" }
     ports: ["127.0.0.1:3003:3000"]
     volumes: ["node3:/data"]
   view:

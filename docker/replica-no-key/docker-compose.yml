@@ -29,17 +29,17 @@ services:
   node1:
     <<: *node
     build: ../.. # only here, because parallel builds of one image can collide
-    environment: { NODE_ID: node-1, PEERS: "http://node2:4000,http://node3:4000", PORT: "4000" }
+    environment: { INSECURE: unless-key, NODE_ID: node-1, PEERS: "http://node2:4000,http://node3:4000", PORT: "4000" }
     ports: ["127.0.0.1:4001:4000"]
     volumes: ["node1:/data"]
   node2:
     <<: *node
-    environment: { NODE_ID: node-2, PEERS: "http://node1:4000,http://node3:4000", PORT: "4000" }
+    environment: { INSECURE: unless-key, NODE_ID: node-2, PEERS: "http://node1:4000,http://node3:4000", PORT: "4000" }
     ports: ["127.0.0.1:4002:4000"]
     volumes: ["node2:/data"]
   node3:
     <<: *node
-    environment: { NODE_ID: node-3, PEERS: "http://node1:4000,http://node2:4000", PORT: "4000" }
+    environment: { INSECURE: unless-key, NODE_ID: node-3, PEERS: "http://node1:4000,http://node2:4000", PORT: "4000" }
     ports: ["127.0.0.1:4003:4000"]
     volumes: ["node3:/data"]
   view:

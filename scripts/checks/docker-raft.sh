@@ -14,6 +14,8 @@ echo "$((size / 1000000)) MB"
 check "it runs as an ordinary user" [ "$(docker image inspect --format '{{.Config.User}}' netbelt)" = 65532:65532 ]
 check "a read-only container can write to a new /data" \
     docker run --rm --network none --read-only netbelt raft-node keygen --out /data/belt.key
+first_lines() { timeout 5 docker run --rm --network none -e PORT=3000 netbelt 2>&1 || true; }
+check "without a key, a node stays on loopback" [ "$(first_lines | grep -c 'only on loopback\|ready on 127.0.0.1:3000')" = 2 ]
 
 url() { echo "127.0.0.1:$((3000 + ${1#node}))"; }
 set_at() { request -sS --fail --max-time 5 -d "{\"key\":\"$2\",\"value\":\"$3\"}" "$(url "$1")/kv"; }

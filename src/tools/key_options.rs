@@ -24,7 +24,8 @@ pub(super) struct KeyFiles {
 pub(super) struct Security {
     #[command(flatten)]
     pub(super) keys: KeyFiles,
-    /// Accept connections from other machines that are neither encrypted nor authenticated, even with --key-file
+    /// Accept connections from other machines that are neither encrypted nor authenticated, even with --key-file. With
+    /// INSECURE=unless-key, only a node without a key does
     #[arg(long, env = "INSECURE", action = clap::ArgAction::SetTrue, value_parser = insecure)]
     insecure: Insecure,
     /// A further name of this node for its certificate and the header Host, such as that of a load balancer; can be repeated
@@ -40,7 +41,7 @@ pub(super) fn server_name(text: &str) -> Result<String, String> {
 enum Insecure {
     No,
     Yes,
-    /// Like `Yes`, but only for a node without a key. The container image has this setting.
+    /// Like `Yes`, but only for a node without a key. It suits a compose file that may get a key later.
     UnlessKey,
 }
 

@@ -82,6 +82,12 @@ impl Listen<'_> {
                 (format!("port {port} of all addresses"), every.to_vec())
             }
             (None, port) => {
+                if port.is_some() {
+                    tracing::info!(
+                        "PORT without a key: this node listens only on loopback. To serve other machines or a container's published \
+                         port, set NETBELT_KEY_FILE, or INSECURE=unless-key on a network that you trust"
+                    );
+                }
                 let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, port.unwrap_or(self.default_port)));
                 (addr.to_string(), vec![addr])
             }

@@ -50,7 +50,7 @@ fn keygen_keeps_an_existing_file() {
 }
 
 #[test]
-fn setting_of_the_image_does_not_weaken_a_key() {
+fn insecure_unless_key_does_not_weaken_a_key() {
     let keys = Keys::new();
     let mut command = node_in(keys.0.path(), "n1");
     command.env("INSECURE", "unless-key").env("NETBELT_KEY_FILE", keys.path("a"));

@@ -1,4 +1,4 @@
-# The compose file that a reader of the Raft lesson has, with `image: netbelt`. The lesson publishes its ports on all addresses.
+# The compose file that a reader of the Raft lesson has, with `image: netbelt`, `INSECURE`, and its ports on 127.0.0.1.
 version: "3.8"
 services:
   node1:
@@ -7,6 +7,7 @@ services:
       - NODE_ID=node1
       - PEER_IDS=node2:3000,node3:3000
       - PORT=3000
+      - INSECURE=unless-key
     ports:
       - "127.0.0.1:3001:3000"
   node2:
@@ -15,6 +16,7 @@ services:
       - NODE_ID=node2
       - PEER_IDS=node1:3000,node3:3000
       - PORT=3000
+      - INSECURE=unless-key
     ports:
       - "127.0.0.1:3002:3000"
   node3:
@@ -23,5 +25,6 @@ services:
       - NODE_ID=node3
       - PEER_IDS=node1:3000,node2:3000
       - PORT=3000
+      - INSECURE=unless-key
     ports:
       - "127.0.0.1:3003:3000"

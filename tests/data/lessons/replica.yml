@@ -1,4 +1,4 @@
-# The compose file that a reader of the lesson on replicas has, with `image: netbelt`. The lesson publishes its ports on all addresses.
+# The compose file that a reader of the lesson on replicas has, with `image: netbelt`, `INSECURE`, and its ports on 127.0.0.1.
 version: "3.8"
 services:
   node1:
@@ -6,6 +6,7 @@ services:
     environment:
       - NODE_ID=node-1
       - PORT=4000
+      - INSECURE=unless-key
       - PEERS=http://node2:4000,http://node3:4000
     ports:
       - "127.0.0.1:4001:4000"
@@ -16,6 +17,7 @@ services:
     environment:
       - NODE_ID=node-2
       - PORT=4000
+      - INSECURE=unless-key
       - PEERS=http://node1:4000,http://node3:4000
     ports:
       - "127.0.0.1:4002:4000"
@@ -26,6 +28,7 @@ services:
     environment:
       - NODE_ID=node-3
       - PORT=4000
+      - INSECURE=unless-key
       - PEERS=http://node1:4000,http://node2:4000
     ports:
       - "127.0.0.1:4003:4000"
