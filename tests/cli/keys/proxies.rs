@@ -157,7 +157,15 @@ fn replica_node_is_failed_over_and_scraped() {
     let Some(mut site) = Site::start(replica_node, "n", &flags) else { return };
     site.fail_over();
     site.through_haproxy("/key/colour", &["-X", "PUT", "-d", "1"]);
-    // A dump has no end marker, so nginx must be able to tell its end from the death of the node.
+    // nginx takes the nodes in turn, and must not repeat the write that meets the dead one.
+    let token = format!("authorization: Bearer {}", site.keys.token("client"));
+    let mut statuses = [(); 3].map(|()| {
+        let mut connection = eventually("nginx", || http::Http::connect(site.nginx));
+        connection.request("PUT", "/key/colour", &[&token], b"2").unwrap().status
+    });
+    statuses.sort_unstable();
+    assert_eq!(statuses, [200, 502, 503]);
+    // nginx must be able to tell the end of a dump from the death of the node.
     let large = site.keys.path("large");
     fs::write(&large, format!("\"{}\"", "x".repeat(500_000))).unwrap();
     site.through_haproxy("/key/large", &["-T", large.to_str().unwrap()]);
