@@ -35,7 +35,7 @@ const NOTES: &str = "Examples:\n  \
     netbelt etcd --config-file /etc/etcd/etcd.conf.yml\n  \
     ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:12379 netbelt etcd\n\n\
     A flag has one or two dashes, and ETCD_DATA_DIR stands for --data-dir. etcd's other tuning flags are ignored, and its other security \
-    flags are refused: see docs/etcd.md. NETBELT_KEY_FILE can take the place of peer certificates.\n\n\
+    flags are refused: see docs/etcd.md. NETBELT_KEY_FILE can replace peer certificates.\n\n\
     Exit codes: 0 stopped by a signal, 2 wrong or refused setting, 3 unknown host, 6 problem with a port, a file or the disk";
 
 /// Defines the translated flags.
