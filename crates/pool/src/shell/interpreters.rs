@@ -23,7 +23,7 @@ fn interpreter(name: &[u8]) -> Option<Interpreter> {
     // `awk -v` would interpret the backslashes of the value.
     let awk = r#"env name={} awk '{ print ENVIRON["name"] }'"#;
     let (code, valued, attached, runs_operand, example) = match &name[..name.len() - version] {
-        b"python" | b"pypy" => ("c", "WX", "m", false, "python3 -c 'import sys; print(sys.argv[1])' {}"),
+        b"python" | b"pypy" => ("c", "WXm", "", false, "python3 -c 'import sys; print(sys.argv[1])' {}"),
         b"perl" => ("eE", "I", "CDFMVdimx", false, "perl -e 'print $ARGV[0]' -- {}"),
         b"ruby" => ("e", "CEIr", "FWix", false, "ruby -e 'puts ARGV[0]' -- {}"),
         b"node" | b"nodejs" => ("ep", "r", "", false, "node -e 'console.log(process.argv[1])' -- {}"),
@@ -41,6 +41,7 @@ fn interpreter(name: &[u8]) -> Option<Interpreter> {
 /// The places from which an interpreter takes its code.
 pub(super) struct Code<'a> {
     pub(super) words: Vec<&'a Word>,
+    /// The script or the module.
     pub(super) file: Option<&'a Word>,
     is_on_stdin: bool,
     /// A command that passes the job as an argument.
@@ -102,11 +103,16 @@ fn of_interpreter(words: &[Word]) -> Option<Code<'_>> {
                 let value = if is_separate { arguments.next() } else { Some(word) };
                 code.extend(value.filter(|_| for_code.contains(&letter)));
                 file = value.filter(|_| runs_operand && letter == b'f').or(file);
+                if letter == b'm' && valued.contains(&letter) {
+                    file = value;
+                    break;
+                }
             }
             [] => {} // BSD's `sed -i ''`
             _ if runs_operand => operand = operand.or(Some(word)),
             _ => {
-                file = Some(word);
+                // The word after an unknown long option is more often the script than a value.
+                file = if is_stdin(word) { Some(word) } else { file.or(Some(word)) };
                 if !may_be_value {
                     break;
                 }
@@ -143,7 +149,7 @@ mod tests {
     fn arguments_and_input_are_not_code() {
         let lines = "python3 -c x @|python3 tool -c @|python3 -m pip -c @|python3 tool <<<x@|perl -ne x <<<x@|perl -i@ -pe x|sed x @|\
             sed -i @ -e x|sed -f x @|sed --file=x @|awk -v a=@ x @|awk -F@ x <<<x@|jq --arg a @ x @|jq -f x @|grep -e x@|\
-            echo x@ ! sed p|cat x@ ! python3|python3 -c @|sed x x@";
+            echo x@ ! sed p|echo x@ ! python3 -mjson.tool|cat x@ ! python3|python3 -c @|sed x x@";
         for line in lines.split('|') {
             assert!(!has_value_in_code(line), "{line}");
         }
