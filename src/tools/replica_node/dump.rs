@@ -10,8 +10,8 @@ use netbelt_client::http::connection::ClientError;
 
 /// Print all keys and values as JSON lines, for example as a backup
 #[derive(Clone, Debug, clap::Args)]
-#[command(after_help = "The output shows the data at one moment, even if clients write at the same time. All\n\
-    lines but the last have \"more\":true, so that restore notices a cut file.\n\n\
+#[command(after_help = "The output shows the data at one moment, even if clients write at the same time. It is\n\
+    complete only if the exit code is 0. All lines but the last have \"more\":true.\n\n\
     Examples:\n  \
     replica-node dump 127.0.0.1:4001 >backup.jsonl\n  \
     replica-node dump 127.0.0.1:4001 --prefix user/ | jq -r .key\n\n\

@@ -1,6 +1,8 @@
 //! `replica-node restore`: reads a dump or a file of rolled-back writes, and sends its keys to the leader.
 
 use std::fs::File;
+use std::io;
+use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -38,7 +40,7 @@ pub(super) struct Options {
     /// writes only keys that do not exist
     #[arg(long)]
     force: bool,
-    /// Accept an empty file, or a dump that is cut or filtered
+    /// Accept an empty file, or a dump that is filtered, sorted, or cut between two lines
     #[arg(long)]
     partial: bool,
     #[command(flatten)]
@@ -57,14 +59,14 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
             dump.read(File::open(file).or_local(|| unreadable(file))?, name)?
         };
         let fault = match end {
-            End::Cut => Some("lacks the last line of its dump"),
+            End::Cut => Some("does not end with the last line of its dump"),
             // A filter in a pipe may select no line.
-            End::Empty => (!is_stdin).then_some("is empty, as after a failed dump"),
+            End::Empty => (!is_stdin || stdin_is_file()).then_some("is empty: its dump has failed, or had no keys"),
             End::Whole => None,
         };
         if let Some(fault) = fault.filter(|_| !options.partial) {
             let failure = Failure::new(Kind::No, format!("{} {fault}", name.display()));
-            return Err(failure.remedy(". Use a complete dump, or pass --partial"));
+            return Err(failure.remedy(". To restore it anyway, pass --partial"));
         }
     }
     let client = client::resolved(std::slice::from_ref(&options.node), NAME, &options.keys, None).await?;
@@ -90,6 +92,11 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
         let kept = if kept == 0 { String::new() } else { format!(", {kept} kept (--force replaces existing keys)") };
         format!("{} written{deleted}{kept}", counted(written, "key"))
     })
+}
+
+fn stdin_is_file() -> bool {
+    let stdin = io::stdin().as_fd().try_clone_to_owned().map(File::from);
+    stdin.and_then(|file| file.metadata()).is_ok_and(|metadata| metadata.is_file())
 }
 
 fn failure(error: Error) -> Failure {

@@ -107,7 +107,7 @@ pub(crate) fn sync_peer() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_sync-peer")))
 }
 
-fn clean(mut command: Command) -> Command {
+pub(crate) fn clean(mut command: Command) -> Command {
     // Keep the tools' state files out of the user's home directory.
     command.env("XDG_STATE_HOME", concat!(env!("CARGO_TARGET_TMPDIR"), "/state"));
     command.env("XDG_DATA_HOME", concat!(env!("CARGO_TARGET_TMPDIR"), "/data"));

@@ -1,12 +1,13 @@
 //! Tests of `replica-node status`, `dump` and `restore`.
 
 use std::fs;
+use std::process::Command;
 
 use serde_json::{Value, json};
 
 use super::{put, single_node};
 use crate::common::replicas::Replicas;
-use crate::common::{ProcessResult, replica_node, run};
+use crate::common::{ProcessResult, clean, replica_node, run};
 
 fn replica(arguments: &[&str]) -> ProcessResult {
     let mut command = replica_node();
@@ -59,13 +60,19 @@ fn cut_or_empty_dump_is_restored_only_with_partial() {
     let two_lines = String::from_iter(dump.split_inclusive('\n').take(2));
     for (text, why) in [
         ("", "cut is empty"),
-        (two_lines.trim_end(), "cut lacks the last line"),
-        (&format!("{two_lines}\r\n"), "cut lacks the last line"),
+        (two_lines.trim_end(), "cut does not end"),
+        (&format!("{two_lines}\r\n"), "cut does not end"),
     ] {
         fs::write(&cut, text).unwrap();
         replica(&["restore", &addr, &cut, &whole]).expect(1).expect_stderr(&[why, "--partial"]);
     }
-    assert_eq!(replica(&["restore", &addr]).expect(0).stdout, "0 keys written\n", "a filter may select nothing");
+    let in_shell = |line: &str| {
+        let mut shell = clean(Command::new("sh"));
+        shell.args(["-c", line]).arg(replica_node().get_program()).arg(&addr).current_dir(&dir);
+        run(shell)
+    };
+    in_shell(r#": >empty; "$0" restore "$1" <empty"#).expect(1).expect_stderr(&["stdin is empty"]);
+    assert_eq!(in_shell(r#"grep absent whole | "$0" restore "$1""#).expect(0).stdout, "0 keys written\n");
     assert_eq!(replica(&["restore", &addr, &cut, "--partial"]).expect(0).stdout, "2 keys written\n");
     assert!(replica(&["restore", &addr, &whole]).expect(0).stdout.starts_with("1 key written, 2 kept"));
 }
