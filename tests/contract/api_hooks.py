@@ -10,6 +10,7 @@ import requests
 import schemathesis
 
 valid_cases = Counter()
+schemathesis.serializer.alias("application/jsonl", "application/octet-stream")
 
 
 def operation_id(case):
@@ -46,6 +47,8 @@ def adapt(case):
         send("POST", "/kv", {"key": unquote(case.path_parameters["key"]), "value": "1"})
     elif case.path == "/key/{key}":
         send("PUT", case.formatted_path, 1)
+    elif operation_id(case) == "writeKeys":
+        case.body, case.media_type = b'{"key":"a","value":1}\n{"key":"b","deleted":true}\n', "application/jsonl"
     elif case.path.startswith("/members/"):
         send("POST", "/members", {"id": unquote(case.path_parameters["id"]), "addr": f"127.0.0.1:{valid_cases.total()}"})
     elif case.path.startswith(("/leases/", "/locks/")):
