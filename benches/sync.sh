@@ -4,7 +4,7 @@
 #
 #   files  10,000 small files: the first copy, memory, one changed file, and a rename of their directory
 #   large  one large file: the first copy, and one changed byte
-#   text   the bytes on the wire for 23 MB of Python's library, as one file and as 10,000
+#   text   the bytes on the wire for 23 MB of Python's library, as one file and as 10,000, with --compress
 #   save   the time from saving a file until the other side has it
 #   many   100,000 files: time and memory, also after they were renamed and deleted (only sync-peer)
 #   once   `sync-peer once --with` and `rsync -a`, each from the command to its exit, with the login of ssh and the set-up of both sides.
@@ -41,7 +41,8 @@ start_sync_peer() {
     for side in from to; do sync-peer init "run/$side" --folder bench >"run/$side.id" 2>>log; done
     sync-peer trust run/from "$(cat run/to.id)" -q
     sync-peer trust run/to "$(cat run/from.id)" -q
-    spawn sync-peer run run/from --no-discovery --listen "127.0.0.1:$port" --ready-file run/ready
+    if [ "$row" = text ]; then set -- --compress; fi
+    spawn sync-peer run run/from --no-discovery --listen "127.0.0.1:$port" --ready-file run/ready "$@"
     await test -s run/ready
     spawn sync-peer run run/to --no-discovery --listen 127.0.0.1:0 --peer "127.0.0.1:$port"
     await copy_sync_peer
