@@ -24,8 +24,8 @@ pub(super) struct KeyFiles {
 pub(super) struct Security {
     #[command(flatten)]
     pub(super) keys: KeyFiles,
-    /// Accept connections from other machines that are neither encrypted nor authenticated, even with --key-file. With
-    /// INSECURE=unless-key, only a node without a key does
+    /// Accept connections from other machines that are neither encrypted nor authenticated, even with --key-file. The
+    /// value INSECURE=unless-key applies only to a node without a key
     #[arg(long, env = "INSECURE", action = clap::ArgAction::SetTrue, value_parser = insecure)]
     insecure: Insecure,
     /// A further name of this node for its certificate and the header Host, such as that of a load balancer; can be repeated
