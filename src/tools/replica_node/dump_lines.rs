@@ -5,6 +5,7 @@ use std::collections::hash_map::Entry;
 use std::io::{BufRead, BufReader, BufWriter, IntoInnerError, Read, Seek, Write};
 use std::path::Path;
 
+use serde::de::IgnoredAny;
 use tempfile::SpooledTempFile;
 
 use crate::command::{Failure, Kind, OrFail};
@@ -23,7 +24,7 @@ type Position = (u64, u64);
 #[derive(Clone, Copy)]
 pub(super) enum End {
     Empty,
-    /// The last line announces a further one.
+    /// The last line is unfinished, or announces a further one.
     Cut,
     Whole,
 }
@@ -48,6 +49,7 @@ impl Dump {
         for (number, line) in (1..).zip(text::Lines::new(from, MAX_LINE_BYTES)) {
             let added = match line.or_local(|| unreadable(file))? {
                 line_reader::Line::TooLong(_) => Err(Failure::new(Kind::No, "it is longer than 2 MiB")),
+                line_reader::Line::Unterminated(line) if is_cut(&line) => Ok(Some(End::Cut)),
                 line_reader::Line::Whole(line) | line_reader::Line::Unterminated(line) => self.add(&line, file),
             };
             end =
@@ -117,6 +119,10 @@ impl Dump {
             .filter(|(line, is_newest)| *is_newest || line.is_err())
             .map(|(line, _)| line.or_local(|| SPOOL_FAILED)))
     }
+}
+
+fn is_cut(line: &[u8]) -> bool {
+    !line.trim_ascii().is_empty() && serde_json::from_slice::<IgnoredAny>(line).is_err_and(|error| error.is_eof())
 }
 
 pub(super) fn unreadable(file: &Path) -> String {

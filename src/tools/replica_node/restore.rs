@@ -40,7 +40,7 @@ pub(super) struct Options {
     /// writes only keys that do not exist
     #[arg(long)]
     force: bool,
-    /// Accept an empty file, or a dump that is filtered, sorted, or cut between two lines
+    /// Accept an empty file, or a dump that does not end with its last line, as after a cut or a filter
     #[arg(long)]
     partial: bool,
     #[command(flatten)]

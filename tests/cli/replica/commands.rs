@@ -62,6 +62,7 @@ fn cut_or_empty_dump_is_restored_only_with_partial() {
         ("", "cut is empty"),
         (two_lines.trim_end(), "cut does not end"),
         (&format!("{two_lines}\r\n"), "cut does not end"),
+        (&dump[..dump.len() - 4], "cut does not end"),
     ] {
         fs::write(&cut, text).unwrap();
         replica(&["restore", &addr, &cut, &whole]).expect(1).expect_stderr(&[why, "--partial"]);
