@@ -23,6 +23,9 @@ use netbelt_base::threads;
 use netbelt_sync::peer::noise::HandshakeError;
 use netbelt_sync::peer::pairing::PairingMessage;
 
+const NO_MULTICAST: &str =
+    ": try again. If the network drops multicast, pass --listen HOST:PORT here, and that address on the other machine";
+
 /// Creates and prepares the directory if necessary. A failure undoes that, because the path may be a mistake or a bare mount point.
 pub(super) async fn run(options: Pair, output: &Output) -> Result<(), Failure> {
     let dir = options.dir.clone();
@@ -78,7 +81,7 @@ async fn pair(home: &Home, options: Pair, output: &Output) -> Result<(), Failure
     };
     let found = timeout(options.timeout, search).await;
     let mut connection = found.map_err(|_| {
-        let hint = last_hint.map_or(": try again, or raise --timeout".to_owned(), |hint| format!("; {hint}"));
+        let hint = last_hint.map_or(NO_MULTICAST.to_owned(), |hint| format!("; {hint}"));
         Failure::new(Kind::Deadline, "found no other sync-peer pair in time, so no peer was added").remedy(hint)
     })??;
     let broken = |error: io::Error| Failure::of(Kind::Closed, error).remedy(". No peer was added: try again");
