@@ -19,7 +19,7 @@ groups:
         expr: netbelt_raft_warnings > 0
         for: 5m
         annotations:
-          summary: /status lists warnings, such as a nearly full disk or an expiring certificate.
+          summary: /status lists warnings, such as an absent peer, a nearly full disk or an expiring certificate.
       - alert: RaftNearlyFull
         expr: netbelt_raft_data_bytes / netbelt_raft_max_data_bytes > 0.8
         annotations:
@@ -49,7 +49,7 @@ groups:
         expr: netbelt_replica_warnings > 0
         for: 5m
         annotations:
-          summary: /status lists warnings, such as a nearly full disk or an expiring certificate.
+          summary: /status lists warnings, such as an absent peer, a nearly full disk or an expiring certificate.
       - alert: ReplicaNearlyFull
         expr: netbelt_replica_data_bytes / netbelt_replica_max_data_bytes > 0.8
         annotations:
@@ -84,4 +84,4 @@ groups:
         expr: netbelt_bully_warnings > 0
         for: 5m
         annotations:
-          summary: /status lists warnings, such as a command that keeps failing.
+          summary: /status lists warnings, such as an absent peer or a command that keeps failing.

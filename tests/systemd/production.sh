@@ -93,6 +93,8 @@ production() {
     check "the files can be restored" in_shell 1 'sync-peer restore /root/new . --with /mnt/backups/machine-3; grep "machine 3" /root/new/www/*'
 
     check "promtool accepts the settings and the alerts" follow 1 '^## 6' '^.http'
+    page=$(grep -o 'http://192.0.2.1:9090[^`]*' "$root/docs/production.md")
+    check "$page shows the alerts" eventually on 1 sh -c 'curl -fsS "$0" | grep -q NetbeltNodeDown' "$page"
     check "Prometheus scrapes six nodes" eventually queries 'up == 1' 'length == 6'
     check "the metrics of the alerts exist" alerts_have_metrics
     check "no alert is pending" eventually queries ALERTS 'length == 0'
