@@ -135,12 +135,12 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
 fn index_batch<F: FileSystem>(
     shared: &mut Shared<F>,
     batch: &Batch,
-    found: &mut BTreeMap<RelPath, LocalChange>,
+    pending: &mut BTreeMap<RelPath, LocalChange>,
 ) -> Vec<crate::merge::ContentId> {
     let (now, mut contents) = (shared.clock.now, Vec::new());
     for event in &batch.events {
         let Change { path, entry, moved_from, .. } = &event.change;
-        let found = found.remove(path).expect("each event is of a change that was found");
+        let found = pending.remove(path).expect("each event is of a change that was found");
         let bytes = match entry {
             Some(Entry::File { size, .. }) => Some(*size),
             Some(Entry::Directory { .. } | Entry::Symlink { .. }) => Some(0),
@@ -175,8 +175,11 @@ fn index_batch<F: FileSystem>(
             .filter(|stamp| !stamp.is_directory)
             .into_iter()
             .flat_map(|stamp| shared.index.with_inode(stamp.inode));
-        let others: Vec<_> =
-            names.filter(|other| *other != path && !moved_from.iter().any(|from| from == *other)).cloned().collect();
+        // The check of a name whose deletion follows would use up a search for moved files.
+        let is_gone = |other: &RelPath| {
+            moved_from.iter().any(|from| from == other) || pending.get(other).is_some_and(|next| next.entry.is_none())
+        };
+        let others: Vec<_> = names.filter(|other| *other != path && !is_gone(other)).cloned().collect();
         others.into_iter().for_each(|other| shared.recheck(other));
         shared.index.record_change(path.clone(), IndexEntry::changed(is, found.stamp, found.is_racy));
     }
