@@ -48,7 +48,7 @@ def adapt(case):
     elif case.path == "/key/{key}":
         send("PUT", case.formatted_path, 1)
     elif operation_id(case) == "writeKeys":
-        case.body, case.media_type = b'{"key":"a","value":1}\n{"key":"b","deleted":true}\n', "application/jsonl"
+        case.body, case.media_type = '{"key":"a","value":1}\n{"key":"b","deleted":true}\n', "application/jsonl"
     elif case.path.startswith("/members/"):
         send("POST", "/members", {"id": unquote(case.path_parameters["id"]), "addr": f"127.0.0.1:{valid_cases.total()}"})
     elif case.path.startswith(("/leases/", "/locks/")):
