@@ -150,6 +150,26 @@ fn damaged_list_is_found_and_replaced_by_the_next_run() {
     site.run("restore unrecorded . --with b").expect(code).expect_stderr(&["left out the owner and the attributes"]);
 }
 
+/// A backup of 0.7.0 has neither the readings nor a list.
+#[test]
+fn unchanged_file_that_is_deleted_during_the_first_run_with_attributes_keeps_them() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo 1 >docs/a; chmod 640 docs/a; sleep 2.1"); // the second run would open a younger file
+    site.back_up("");
+    site.shell("rm state/*/*/*/.sync/readings b/.sync/attributes-*; head -c 1000000 /dev/urandom >docs/log");
+    let line = "once docs --with b --send-only --quiet --rate 500KiB";
+    let mut process = Process::start(site.command(&Vec::from_iter(line.split(' '))));
+    eventually("the event of the new file", || {
+        let log = fs::read_to_string(site.path("b/.sync/events.jsonl")).unwrap();
+        if log.contains(r#""log""#) { Ok(()) } else { Err(log) }
+    });
+    site.shell("rm docs/a");
+    assert_eq!(process.wait_for_exit().code(), Some(0));
+    site.run("restore out . --with b").expect(0);
+    // A further scan may have found the deletion.
+    assert!(!site.path("out/a").exists() || site.rights("out", "a").ends_with("/640"));
+}
+
 #[test]
 fn root_restores_owners_and_only_trusted_privileges() {
     let Some(site) = site_of_other_user() else { return };

@@ -44,7 +44,15 @@ pub(in crate::peer) fn unchanged_list(home: &Home, walk: &Walk) -> Option<ListId
 /// Makes the engine read the attributes of each file that it opens.
 pub(in crate::peer) fn start(home: &Home, engine: &Engine<Disk>) {
     let readings = fs::read(home.file(READINGS)).ok().and_then(|bytes| Readings::from_bytes(&bytes));
-    engine.disk().read_attributes_into(readings.unwrap_or_default());
+    // No scan opens an unchanged file, and it may be gone when the run makes its list.
+    let read_known_files = || {
+        let mut readings = Readings::default();
+        for (path, entry, origin) in engine.origins() {
+            find(engine.disk(), &mut readings, path, entry, origin);
+        }
+        readings
+    };
+    engine.disk().read_attributes_into(readings.unwrap_or_else(read_known_files));
 }
 
 /// Stores what the next run need not read again. A failure only slows that run down.
