@@ -96,6 +96,7 @@ fn seeds_of_fixed_faults_converge_without_loss_or_leak() {
         (17_990_707_665_266, "a user renames a file to another path that a killed peer was updating"),
         (17_990_744_893_980, "a restored mirror is killed after it has found a directory lost"),
         (17_990_927_892_692, "an install meets a directory whose name has just changed its case"),
+        (17_994_220_840_267, "a user empties a file that could not be flushed before a power failure"),
     ] {
         println!("{case}");
         assert!(run_seeds(seed..seed + 1).saved > 0);

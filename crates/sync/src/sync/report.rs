@@ -66,6 +66,11 @@ impl<F: FileSystem> Engine<F> {
             && !self.shared.disk.stat(path).is_ok_and(|stat| stat.kind == Kind::Directory)
     }
 
+    /// Returns the paths whose state a power failure could undo.
+    pub(crate) fn unflushed(&self) -> impl Iterator<Item = &RelPath> {
+        self.shared.index.unflushed().map(|(path, _)| path)
+    }
+
     /// Returns the paths that cannot be updated yet, usually because no connected peer has their content.
     pub fn waiting(&self) -> impl Iterator<Item = &RelPath> {
         self.shared.todo.wanted().waiting().iter()

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{NAMES, POWER, RESTORE, Storm};
+use super::{ERROR, NAMES, POWER, RESTORE, SYNCFS, Storm};
 use crate::folder::{FileSystem, Kind};
 use crate::merge::RelPath;
 use crate::sim::net::{path, text_of};
@@ -27,6 +27,10 @@ impl Storm {
         // A new file conflicts with a directory that only the peers have, such as an ignored one.
         let absent = tree.iter().filter(|(at, node)| node.entry.is_directory() && self.net.kind(peer, at).is_none());
         contested.extend(absent.map(|(at, _)| at.to_string()));
+        // Without `syncfs`, a file that cannot be opened stays unflushed, so the power failure may have emptied it.
+        if self.tally.of(SYNCFS) > 0 && self.tally.of(ERROR) > 0 {
+            contested.extend(self.net.peers[peer].engine.iter().flat_map(Engine::unflushed).map(RelPath::to_string));
+        }
         self.net.cut_power(peer, &mut self.rng);
         if self.random_below(2) == 0 {
             self.net.peers[peer].disk.renumber(10 + self.text_counter);
