@@ -88,6 +88,7 @@ fn assert_in_sync_replicas_open(sample: &str) {
 fn replica_node_restores_dump() {
     assert_dump_restores("0.2.0/insync");
     assert_dump_restores("0.3.0/insync");
+    assert_dump_restores("0.8.0/insync");
 }
 
 fn assert_dump_restores(sample: &str) {
