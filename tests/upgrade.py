@@ -242,30 +242,8 @@ def upgrade_replicas():
                 assert call(number, "GET", f"/key/{key}?after={reply['offset']}")[1]["value"] == "v"
         return status == 200
 
-    roll("replica-node", ["--rule=vote", "--replication=semi-sync", "--heartbeat=100ms", "--election-timeout=1s"], check)
+    roll("replica-node", ["--heartbeat=100ms", "--election-timeout=1s"], check)
     print(f"replica-node is upgraded, and each node has the writes of all {len(keys)} steps")
-
-
-def upgrade_default_replicas():
-    """The defaults of 0.7.0 have no votes, so all nodes stop for the upgrade."""
-    peers = [f"--peer=http://127.0.0.1:{port}" for port in PORTS[:3]]
-    options = [[f"--id={number + 1}", f"--listen=127.0.0.1:{PORTS[number]}", *peers] for number in range(3)]
-    for number in range(3):
-        spawn(number, OLD, "replica-node", *options[number])
-    until(lambda: all(call(number, "GET", "/readyz")[0] == 200 for number in range(3)))
-    leader = int(call(0, "GET", "/status")[1]["leaderId"]) - 1
-    followers = [number for number in range(3) if number != leader]
-    for number in followers:
-        processes[number].terminate()
-        processes.pop(number).wait()
-    assert call(leader, "PUT", "/key/last", "v")[0] == 200
-    single = subprocess.run([f"{NEW}/replica-node", *options[followers[0]]], cwd=HOME.name, capture_output=True, text=True, timeout=60, check=False)
-    assert single.returncode == 5 and "stop all nodes" in single.stderr and "--rule lowest" in single.stderr, single
-    end_processes()
-    for number in [*followers, leader]:
-        spawn(number, NEW, "replica-node", *options[number])
-    until(lambda: all(call(number, "GET", "/key/last")[0] == 200 for number in range(3)))
-    print("replica-node with its defaults is upgraded by a stop of all nodes, and keeps a write that only its leader had")
 
 
 def upgrade_electors():
@@ -278,29 +256,9 @@ def upgrade_electors():
             return True
         return False
 
-    roll("bully-elect", ["--quorum"], check)
+    roll("bully-elect", [], check)
     assert terms == sorted(terms) and terms[0] < terms[-1], terms
     print("bully-elect is upgraded, with the terms", terms)
-
-
-def upgrade_default_electors():
-    """The defaults of 0.7.0 have no quorum, so all nodes stop for the upgrade."""
-    peers = [f"--peer={number + 1}=127.0.0.1:{PORTS[number]}" for number in range(3)]
-    options = [[f"--id={number + 1}", f"--listen=127.0.0.1:{PORTS[number]}", *peers] for number in range(3)]
-    terms = []
-    for build in [OLD, NEW]:
-        for number in range(3):
-            spawn(number, build, "bully-elect", *options[number])
-        until(lambda: call(2, "GET", "/leader")[0] == 200)
-        terms.append(call(2, "GET", "/leader")[1]["term"])
-        if build == OLD:
-            processes[0].terminate()
-            processes.pop(0).wait()
-            single = subprocess.run([f"{NEW}/bully-elect", *options[0]], cwd=HOME.name, capture_output=True, text=True, timeout=60, check=False)
-            assert single.returncode == 5 and "stop all nodes" in single.stderr and "--no-quorum" in single.stderr, single
-        end_processes()
-    assert terms[0] < terms[1], terms
-    print("bully-elect with its defaults is upgraded by a stop of all nodes, with the terms", terms)
 
 
 def mix_dht():
@@ -350,7 +308,7 @@ def end_processes():
 
 os.environ.update(HOME=HOME.name, XDG_STATE_HOME=HOME.name, XDG_CONFIG_HOME=HOME.name, PATH=f"{HOME.name}:{os.environ['PATH']}")
 try:
-    for scenario in [upgrade_etcd, compare_hashes, upgrade_raft, upgrade_replicas, upgrade_default_replicas, upgrade_electors, upgrade_default_electors, mix_dht, mix_sync]:
+    for scenario in [upgrade_etcd, compare_hashes, upgrade_raft, upgrade_replicas, upgrade_electors, mix_dht, mix_sync]:
         scenario()
         end_processes()
         shutil.rmtree(HOME.name)

@@ -58,7 +58,6 @@ class Life:
             (HOME / directory).mkdir(parents=True)
         self.programs = [kind(HOME, self.random.random()) for kind in programs.ALL]
         self.kept: dict[str, Tree] = {}
-        self.was_previous = False
 
     def spend_day(self, number: int) -> None:
         for program in self.programs:
@@ -90,14 +89,12 @@ class Life:
         return tree(RESTORED)
 
     def spend_night(self, number: int, previous: Path | None) -> None:
-        is_upgrade, self.was_previous = self.was_previous and not previous, previous is not None
         busy = [program for program in self.programs if self.random.random() < 0.5 and number < NIGHTS]
         resting = [program for program in self.programs if program not in busy]
         shell.comment(f"night {number}, at work: {' '.join(type(program).__name__ for program in busy)}")
         for program in resting:
             program.rest()
-        # The earlier release keeps no owners.
-        states = {program: program.read(HOME) for program in resting if not (previous and isinstance(program, programs.Service))}
+        states = {program: program.read(HOME) for program in resting}
         with closing(Witness(HOME)) as witness:
             # Within a tick of the kernel's clock, a write keeps the ctime. sync-peer also waits for files of the last two seconds.
             time.sleep(self.random.choice([0.05, 2.5]))
@@ -109,14 +106,12 @@ class Life:
                 return
             assert done.returncode == 0, "the backup has failed"
             warnings = [line for line in done.stderr.splitlines() if not (busy and "vanished before being sent" in line)]
-            warnings = [line for line in warnings if not (is_upgrade and "now closed to other users" in line)]
-            assert number == 1 or previous or not warnings, "the backup was not silent"
+            assert number == 1 or not warnings, "the backup was not silent"
             self.kept[record["time"]] = self.restore()
             faults = witness.judge(self.kept[record["time"]])
-            faults = [fault for fault in faults if not (previous and fault.startswith("service"))]
-        if not previous and not busy:
+        if not busy:
             faults += differences(".")
-        elif not previous and any(isinstance(program, programs.Service) for program in resting):
+        elif any(isinstance(program, programs.Service) for program in resting):
             faults += differences("service")
         for program, state in states.items():
             if lines := list(difflib.unified_diff(state.splitlines(), program.read(RESTORED).splitlines(), n=0))[3:]:

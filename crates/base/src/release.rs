@@ -1,7 +1,7 @@
 //! The releases that work together with this one.
 
 /// The oldest release that a cluster node or `sync-peer --with` accepts as a peer.
-pub const OLDEST_PEER: &str = "0.7.0";
+pub const OLDEST_PEER: &str = "0.8.0";
 
 /// Returns true if `release` precedes [`OLDEST_PEER`], or is no release number.
 pub fn is_too_old(release: &str) -> bool {
@@ -15,10 +15,10 @@ mod tests {
 
     #[test]
     fn releases_compare_as_numbers() {
-        for release in ["0.1.0", "0.6.0", "0.6.12", "", "unknown"] {
+        for release in ["0.1.0", "0.7.0", "0.7.12", "", "unknown"] {
             assert!(is_too_old(release), "{release}");
         }
-        for release in ["0.7.0", "0.10.0", "1.0.0", "0.8.0-rc1", env!("CARGO_PKG_VERSION")] {
+        for release in ["0.8.0", "0.10.0", "1.0.0", "0.9.0-rc1", env!("CARGO_PKG_VERSION")] {
             assert!(!is_too_old(release), "{release}");
         }
     }

@@ -113,8 +113,6 @@ impl Client {
     pub async fn backup(&self) -> Result<Download, Error> {
         let consistency = if self.stale { "&consistency=stale" } else { "" };
         let path = format!("/snapshot?{}{consistency}", timeout_parameter(self.timeout_share()));
-        // Without this header, a node of 0.7.0 omits leases and counts of writes.
-        let headers = [("user-agent", concat!("netbelt/", env!("CARGO_PKG_VERSION")).to_owned())];
         let mut nodes = Vec::new();
         for node in &self.nodes {
             let status = if self.stale { self.any_status(node, STATUS_TIMEOUT).await.ok() } else { None };
@@ -130,7 +128,7 @@ impl Client {
                 tokio::time::sleep(*RECONNECT.end()).await;
             }
             let wait = self.timeout + self.timeout_share();
-            match async { self.connect(node).await?.open(&path, &headers, wait).await }.await {
+            match async { self.connect(node).await?.open(&path, &[], wait).await }.await {
                 Ok(stream) if stream.status.is_success() => return Ok(Download::new(self, node, stream)),
                 Ok(stream) => {
                     let answer = stream.whole(self.timeout).await;

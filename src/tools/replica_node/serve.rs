@@ -72,7 +72,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     }
 }
 
-/// Returns the advice for a node whose `peers` run in a mode that can lose writes, as they do with the defaults of 0.7.0.
+/// Returns the advice for a node whose `peers` run in a mode that can lose writes.
 async fn ways_on((peers, keyring): (Vec<String>, Option<Arc<Keyring>>)) -> String {
     let mut client = Client::new(peers);
     (client.server, client.keyring) = (NAME, keyring);

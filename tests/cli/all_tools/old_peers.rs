@@ -8,15 +8,15 @@ use std::process::Command;
 use crate::common::http::{self, Http};
 use crate::common::{Process, Server, bully_elect, data_dir, eventually, node_in, raft_node, replica_node, run};
 
-const REASON: &str = "2 runs netbelt 0.6.0, which is too old";
-const REMEDY: &str = "Upgrade all nodes to 0.7.0 first, or stop all nodes";
+const REASON: &str = "2 runs netbelt 0.7.0, which is too old";
+const REMEDY: &str = "Upgrade all nodes to 0.8.0 first, or stop all nodes";
 
 fn node(mut command: Command, dir: &Path) -> Command {
     command.args(["--id", "1", "--listen", "127.0.0.1:0", "--json"]).current_dir(dir);
     command
 }
 
-/// Starts a node of 0.6.0 that accepts every dial.
+/// Starts a node of 0.7.0 that accepts every dial.
 fn old_peer() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
@@ -24,7 +24,7 @@ fn old_peer() -> SocketAddr {
         for mut stream in listener.incoming().map_while(Result::ok) {
             BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
             let _ = stream.write_all(
-                b"HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nnetbelt-version: 0.6.0\r\nnetbelt-format: 2\r\n\r\n",
+                b"HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nnetbelt-version: 0.7.0\r\nnetbelt-format: 2\r\n\r\n",
             );
         }
     });
@@ -46,9 +46,9 @@ fn dial_of_an_old_peer_is_rejected() {
             let release = format!("netbelt-version: {release}");
             dial(&["connection: upgrade", &upgrade, &release, "netbelt-format: 2", "netbelt-from: 2", "netbelt-to: 9"])
         };
-        let why = dial_as("0.6.0").expect(426).error();
+        let why = dial_as("0.7.0").expect(426).error();
         assert!(why.contains(REASON) && why.contains(REMEDY), "{why}");
-        assert!(dial_as("0.7.0").expect(421).error().contains("not 9"), "0.7.0 passes this check");
+        assert!(dial_as("0.8.0").expect(421).error().contains("not 9"), "0.8.0 passes this check");
     }
 }
 

@@ -37,7 +37,7 @@ pub struct ReplicaStatus {
     pub netbelt: String,
     /// The version of the peer protocol.
     pub protocol: u32,
-    /// Always true. `restore` of 0.7.0 requires it.
+    /// Always true. The published schema has it.
     pub skips_versions: bool,
     pub rule: String,
     pub sticky: bool,

@@ -29,8 +29,6 @@ use netbelt_protocols::wire::Wire;
 
 const LANE: HeaderName = HeaderName::from_static("netbelt-lane");
 const URGENT: &str = "urgent";
-/// 0.7.0 opens the urgent lane only if the response has this header.
-const LANES: HeaderName = HeaderName::from_static("netbelt-lanes");
 
 /// The protocol-specific steps of one attempt to dial a peer. The default methods add no headers and do not verify the peer's identity.
 pub(crate) trait Call {
@@ -174,7 +172,7 @@ where
     let offer = Offer::in_headers(request.headers());
     let is_urgent = is_urgent(request.headers());
     let lane = if is_urgent { LaneKind::Urgent } else { LaneKind::Main };
-    let mut reply = upgrade::accept(request, &**admission, async move |from, stream| {
+    upgrade::accept(request, &**admission, async move |from, stream| {
         if let Some(quota) = policy.quota() {
             quota.record(from, capacity);
             quota.record_offer(from, offer);
@@ -204,11 +202,7 @@ where
                 why.log(from);
             },
         }
-    });
-    if reply.status() == StatusCode::SWITCHING_PROTOCOLS {
-        reply.headers_mut().insert(LANES, HeaderValue::from(2));
-    }
-    reply
+    })
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::always_true::AlwaysTrue;
 use super::backup::limits::{REMOVED_FOR_SPACE, WARNING_INTERVAL};
 use super::backup::recorder::{Recorder, Reply};
 use super::calendar::Calendar;
@@ -534,7 +535,8 @@ fn current_status<'a>(
         waiting: engine.delays().take(max_waiting).map(with_reason).collect(),
         peers: peers.map(|peer| (peer.to_string(), has_watcher && engine.is_in_step(*peer))).collect(),
         settled,
-        records_runs: true,
+        release: Some(env!("CARGO_PKG_VERSION").to_owned()),
+        records_runs: AlwaysTrue,
         keeps_attributes: true,
         skipped: engine.troubles().chain(repositories).map(with_reason).chain(doubtful).collect(),
         left: left.count(engine, settled),

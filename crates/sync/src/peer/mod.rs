@@ -12,6 +12,7 @@
 //! - `past`, `preview`, `trace` and `verify` read the log.
 
 pub mod add_rules;
+mod always_true;
 mod at_rest;
 pub mod backup;
 pub mod beacon;

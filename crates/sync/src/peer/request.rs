@@ -52,7 +52,7 @@ pub enum Request {
         path: String,
         at: Option<String>,
     },
-    /// Lists what `Restore` would change. A process of 0.7.0 would ignore a further field, and restore.
+    /// Lists what `Restore` would change.
     PlanRestore {
         path: String,
         at: Option<String>,

@@ -1,10 +1,13 @@
 //! The synchronisation status of a directory, as it crosses the control socket.
 
 use netbelt_base::helpers::counted;
+use netbelt_base::release::is_too_old;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+use super::always_true::AlwaysTrue;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -31,10 +34,12 @@ pub struct SyncStatus {
     pub caught_up: BTreeSet<String>,
     /// Those of `lacking` that are stuck with the changes from before that call, although this directory may not be `settled`.
     pub stuck: BTreeSet<String>,
-    /// Always true. An agent rejects a process that lacks it.
-    pub records_runs: bool,
-    /// Always true, and missing in 0.7.0.
-    pub keeps_attributes: bool,
+    /// The release of the process. 0.8.0 omits it.
+    pub(super) release: Option<String>,
+    #[serde(skip_deserializing)]
+    pub(super) records_runs: AlwaysTrue,
+    /// Always written as true. Without a `release`, it distinguishes 0.8.0 from older processes.
+    pub(super) keeps_attributes: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -59,6 +64,11 @@ impl std::fmt::Display for Amount {
 }
 
 impl SyncStatus {
+    /// Returns true if the process is too old to serve a caller of `--with`.
+    pub(super) fn is_of_old_release(&self) -> bool {
+        self.release.as_deref().map_or(!self.keeps_attributes, is_too_old)
+    }
+
     pub fn is_in_step(&self, peer: &str) -> bool {
         self.peers.get(peer) == Some(&true)
     }
@@ -91,5 +101,21 @@ impl SyncStatus {
         let peers = self.named_or_connected(peers);
         peers.iter().any(|peer| self.is_stuck(peer))
             && peers.iter().all(|peer| self.is_stuck(peer) || self.has_reached(peer))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_process_is_recognised_without_requiring_the_constant_fields() {
+        for (json, is_old) in [
+            (r#"{"records_runs":true}"#, true),
+            (r#"{"records_runs":true,"keeps_attributes":true}"#, false),
+            (r#"{"release":"0.10.0"}"#, false),
+        ] {
+            assert_eq!(serde_json::from_str::<SyncStatus>(json).unwrap().is_of_old_release(), is_old, "{json}");
+        }
     }
 }

@@ -62,10 +62,10 @@ fn run_that_starts_offline_records_changes_and_connects_later() {
 fn old_agent_and_old_caller_are_rejected() {
     let site = Site::new();
     save(site.0.path(), &[("notes/a", "1")]);
-    site.set_ssh(r#"[ "$1" = -G ] && exit; echo '{"sync_peer":1,"version":"0.6.0"}'; cat >/dev/null"#);
-    site.once("notes", "web:notes").expect(5).expect_stderr(&["is version 0.6.0", "add --bring"]);
+    site.set_ssh(r#"[ "$1" = -G ] && exit; echo '{"sync_peer":1,"version":"0.7.0"}'; cat >/dev/null"#);
+    site.once("notes", "web:notes").expect(5).expect_stderr(&["is version 0.7.0", "add --bring"]);
 
     // A caller states no release, so the agent recognises an old one by the fields that it omits.
     let orders = "[98]\n{\"query\":\"retrieve\",\"path\":\"\",\"at\":null,\"reverted\":false}\n";
-    crate::common::run_with(site.command(&["agent"]), orders).expect_stderr(&["older than 0.7.0, upgrade it"]);
+    crate::common::run_with(site.command(&["agent"]), orders).expect_stderr(&["older than 0.8.0, upgrade it"]);
 }

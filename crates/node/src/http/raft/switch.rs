@@ -42,9 +42,6 @@ pub(super) async fn wait(node: &RaftApi<KeyValue>, format: u32, timeout: Duratio
     if tokio::time::timeout(timeout / 2, switched).await.is_ok() {
         return Ok(());
     }
-    let why = format!(
-        "this request needs data format {format}, and the leader has not switched to it. A leader of 0.7.0 waits for all \
-         members: start them, or upgrade it"
-    );
+    let why = format!("this request needs data format {format}, and the leader has not switched to it yet");
     Err(Refusal::with_code(StatusCode::SERVICE_UNAVAILABLE, "not_switched", &why).retry_after(1))
 }

@@ -30,12 +30,11 @@ pub enum ChangeError {
         dir.display(), listed(nodes), kept_text(kept)
     )]
     TooFew { dir: PathBuf, nodes: BTreeSet<String>, kept: Vec<String>, needed: usize },
-    /// `theirs` is `None` if the peer does not state its nodes.
     #[error(
         "{} last ran with the nodes {}, and {peer} {}. One log could overwrite the acknowledged writes of the other",
-        dir.display(), listed(nodes), other_text(nodes, theirs.as_ref())
+        dir.display(), listed(nodes), other_text(nodes, theirs)
     )]
-    OtherPast { dir: PathBuf, nodes: BTreeSet<String>, peer: String, theirs: Option<BTreeSet<String>> },
+    OtherPast { dir: PathBuf, nodes: BTreeSet<String>, peer: String, theirs: BTreeSet<String> },
     #[error("{peer} is empty and assumes that its peers have no data, but {} has data", dir.display())]
     AssumesNoData { dir: PathBuf, peer: String },
 }
@@ -48,12 +47,8 @@ fn kept_text(kept: &[String]) -> String {
     if kept.is_empty() { "has none".to_owned() } else { format!("has only {}", listed(kept)) }
 }
 
-fn other_text(own: &BTreeSet<String>, theirs: Option<&BTreeSet<String>>) -> String {
-    match theirs {
-        Some(nodes) if nodes == own => "with another rule".to_owned(),
-        Some(nodes) => format!("with the nodes {}", listed(nodes)),
-        None => "with 0.7.0".to_owned(),
-    }
+fn other_text(own: &BTreeSet<String>, theirs: &BTreeSet<String>) -> String {
+    if theirs == own { "with another rule".to_owned() } else { format!("with the nodes {}", listed(theirs)) }
 }
 
 /// What a node answers to a peer that is changing.
@@ -106,13 +101,14 @@ pub(super) async fn agree(
     accepts_loss: bool,
 ) -> Result<Agreement, Error> {
     let (dir, nodes) = (dir.to_owned(), past.nodes.clone());
-    let other_past = |peer, theirs| ChangeError::OtherPast { dir: dir.clone(), nodes: nodes.clone(), peer, theirs };
     let refuse = |obstacle| {
         Error::config(match obstacle {
             Obstacle::TooFew { kept, needed } => {
                 ChangeError::TooFew { dir: dir.clone(), nodes: nodes.clone(), kept, needed }
             }
-            Obstacle::OtherPast { peer, nodes } => other_past(peer, Some(nodes)),
+            Obstacle::OtherPast { peer, nodes: theirs } => {
+                ChangeError::OtherPast { dir: dir.clone(), nodes: nodes.clone(), peer, theirs }
+            }
         })
     };
     let (peers, mut progress) = (roster.peers(), ProgressLog::default());
@@ -126,7 +122,6 @@ pub(super) async fn agree(
             match heard {
                 Heard::Nothing => silent.push(name),
                 Heard::Conflict(reason) => return Err(Error::Refused { reason }),
-                Heard::Unstated => return Err(Error::config(other_past(name, None))),
                 Heard::Past(Statement { past: None, assumes_no_data: true, .. }) => {
                     return Err(Error::config(ChangeError::AssumesNoData { dir, peer: name }));
                 }

@@ -21,8 +21,6 @@ pub(crate) enum Heard<T> {
     Nothing,
     /// The two nodes cannot work together, for this reason.
     Conflict(String),
-    /// The peer runs 0.7.0, which states no past.
-    Unstated,
     Past(T),
 }
 
@@ -59,15 +57,14 @@ impl<S: RosterProtocol> Roster<S> {
             Err(DialError::Refused { status, reason, .. }) if status.is_client_error() => return conflict(reason),
             Err(_) => return Heard::Nothing,
         };
-        let heard = match headers.get(PAST).map(|json| serde_json::from_slice(json.as_bytes())) {
-            None => Heard::Unstated,
-            Some(Ok(Some(past))) => Heard::Past(past),
-            Some(Ok(None)) => return Heard::Nothing,
+        let past = match headers.get(PAST).map(|json| serde_json::from_slice(json.as_bytes())) {
+            Some(Ok(Some(past))) => past,
+            Some(Ok(None)) | None => return Heard::Nothing,
             Some(Err(error)) => return conflict(format!("its past is unreadable: {error}")),
         };
         let differ = self.settings().differences(&parse_header::<String>(&headers, &SETTINGS).unwrap_or_default());
         if differ.is_empty() {
-            return heard;
+            return Heard::Past(past);
         }
         Heard::Conflict(format!(
             "the settings of {peer} are not those of {}: {}; give all nodes the same, and restart them",

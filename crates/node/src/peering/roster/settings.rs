@@ -6,7 +6,7 @@ use std::fmt;
 /// Key of the setting that lists the names of all nodes. A node omits this setting until it knows every name.
 pub(super) const NAMES: &str = "names";
 
-/// Key of the setting that tells whether `replica-node` computes the number of copies. 0.7.0 omits it.
+/// Key of the setting that tells whether `replica-node` computes the number of copies. A node in another mode omits it.
 pub const MAJORITY: &str = "default-min-replicas";
 
 /// Two nodes normally reject each other if their settings differ. If either node has a setting with this key, they tolerate differences.

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::runs;
 use crate::folder::{Disk, FileSystem, is_absent};
 use crate::merge::{DeviceId, RelPath};
+use crate::peer::always_true::AlwaysTrue;
 use crate::peer::error::{Error, cannot};
 pub use crate::peer::home::Route;
 use crate::peer::home::{self, Home, read_json, write_json};
@@ -60,11 +61,16 @@ pub struct Record {
     pub route: Route,
     /// The device of the backup, which tells a deleted one from an unmounted one.
     pub(in crate::peer) device: Option<u64>,
-    /// Always written as true, because 0.7.0 requires it.
-    pub(in crate::peer) records_runs: bool,
-    /// False if the backup has 0.7.0, which rejects the notes about attributes.
-    #[serde(default)]
-    pub(in crate::peer) keeps_attributes: bool,
+    #[serde(skip_deserializing)]
+    records_runs: AlwaysTrue,
+    #[serde(skip_deserializing)]
+    keeps_attributes: AlwaysTrue,
+}
+
+impl Record {
+    pub(in crate::peer) const fn new(source: Source, route: Route, device: Option<u64>) -> Self {
+        Self { source, route, device, records_runs: AlwaysTrue, keeps_attributes: AlwaysTrue }
+    }
 }
 
 #[derive(Clone)]

@@ -11,6 +11,7 @@ use tokio::io::{AsyncBufRead, AsyncWrite, AsyncWriteExt, BufWriter};
 use tokio::time::timeout;
 
 use super::side::Place;
+use crate::peer::always_true::AlwaysTrue;
 use crate::peer::backup::identity::Identity;
 use crate::peer::backup::limits::Limits;
 use crate::peer::backup::runs::Run;
@@ -39,19 +40,11 @@ pub(super) struct Greeting {
     /// The agent's `PROTOCOL`.
     pub(super) sync_peer: u32,
     pub(super) version: String,
-    /// These three are always true. A caller of 0.7.0 requires them.
-    #[serde(default)]
-    answers_queries: bool,
-    #[serde(default)]
-    separates_links: bool,
-    #[serde(default)]
-    names_runs: bool,
 }
 
 impl Greeting {
     pub(super) fn new(version: &str) -> Self {
-        let version = version.to_owned();
-        Self { sync_peer: PROTOCOL, version, answers_queries: true, separates_links: true, names_runs: true }
+        Self { sync_peer: PROTOCOL, version: version.to_owned() }
     }
 }
 
@@ -73,17 +66,15 @@ pub(super) enum Query {
         path: Name,
         at: Option<String>,
         reverted: bool,
-        /// These two are always true. An agent of 0.7.0 requires them.
-        with_parents: bool,
-        with_run: bool,
+        #[serde(skip_deserializing)]
+        with_parents: AlwaysTrue,
+        #[serde(skip_deserializing)]
+        with_run: AlwaysTrue,
+        #[serde(skip_deserializing)]
+        with_holes: AlwaysTrue,
         /// The pieces of a list of attributes follow the missing paths.
-        #[serde(default)]
         with_attributes: bool,
-        /// The contents can have pieces that are marked with [`ZEROS`].
-        #[serde(default)]
-        with_holes: bool,
         /// The contents come as one zstd stream.
-        #[serde(default)]
         compresses: bool,
     },
     /// The runs of a backup come back, each with true if all its versions are there.
@@ -109,7 +100,6 @@ pub(super) const ZEROS: u32 = 1 << 31;
 #[derive(Clone, Copy, Default)]
 pub(super) struct Form {
     pub(super) with_attributes: bool,
-    pub(super) with_holes: bool,
     pub(super) compresses: bool,
 }
 
@@ -148,7 +138,6 @@ pub struct Settings {
     pub(super) rules: Vec<String>,
     /// The limits that the user has named.
     pub(super) limits: Limits,
-    #[serde(default)]
     pub(super) reports_progress: bool,
 }
 

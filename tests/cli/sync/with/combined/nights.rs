@@ -127,11 +127,6 @@ impl<'a> Life<'a> {
         symlink(agent, self.site.path("host/bin/sync-peer")).unwrap();
     }
 
-    /// With an earlier release on one side, only a run without changes has a certain result.
-    fn is_current(&self) -> bool {
-        [self.caller, self.agent] == [Path::new(CURRENT); 2]
-    }
-
     fn start(&self, program: &Path, line: &str) -> Process {
         let (mut command, home) = (Command::new(program), self.site.path(&format!("homes/{}", self.home)));
         fs::create_dir_all(&home).unwrap();
@@ -170,7 +165,7 @@ impl<'a> Life<'a> {
     fn back_up(&mut self) -> Verdict {
         self.totals.runs += 1;
         let warnings = self.run(BACK_UP, &[0]).map_err(|fault| format!("with the source at rest, {fault}"))?.stderr;
-        if !std::mem::take(&mut self.may_warn) && self.is_current() && !warnings.is_empty() {
+        if !std::mem::take(&mut self.may_warn) && !warnings.is_empty() {
             return Err(format!("an ordinary run warned:\n{warnings}"));
         }
         let expected = tree(&self.source.root);
@@ -261,13 +256,13 @@ impl<'a> Life<'a> {
 
     fn back_up_busy(&mut self, step: Step) -> Verdict {
         match self.run_busy(step)? {
-            Some(start) if self.is_current() => self.keep_run(|life, files| life.judge(&life.backup, start, files)),
-            Some(_) | None => self.back_up(),
+            Some(start) => self.keep_run(|life, files| life.judge(&life.backup, start, files)),
+            None => self.back_up(),
         }
     }
 
     fn synchronise_busy(&mut self) -> Verdict {
-        if let Some(start) = self.run_busy(Step::TwoWay)?.filter(|_| self.is_current()) {
+        if let Some(start) = self.run_busy(Step::TwoWay)? {
             let faults = self.judge(self.server.as_ref().unwrap(), start, &tree(&self.site.path(SERVER)));
             require("two-way once ended with 0, but on the peer", &faults)?;
         }
@@ -302,9 +297,6 @@ impl<'a> Life<'a> {
         }
         self.totals.runs += 1;
         self.totals.cut += 1;
-        if !self.is_current() {
-            return Ok(());
-        }
         let (files, warnings) = self.restore("").map_err(|fault| format!("after a cut run, {fault}"))?;
         require(
             "after a cut run, restore differs from the last run that ended",
@@ -320,7 +312,7 @@ impl<'a> Life<'a> {
         let result = self.run(BACK_UP, &[0, 1, 5, 6])?;
         self.site.shell(&format!("rm -r homes/{}", self.home));
         self.home = home;
-        if self.is_current() && result.stderr.is_empty() {
+        if result.stderr.is_empty() {
             return Err(format!("from a new home, a run with {trouble} was silent, and exited with {:?}", result.code));
         }
         Ok(())
@@ -399,7 +391,6 @@ impl<'a> Life<'a> {
         for (day, &step) in steps.iter().enumerate() {
             if upgrade == Some(day) {
                 self.install(current, current);
-                self.may_warn = true; // the backup's directory is closed now
             } else if day > 0 {
                 self.move_house(day);
             }
@@ -477,13 +468,13 @@ fn each_run_that_ends_with_0_restores() {
 
 #[test]
 #[ignore = "slow"]
-fn previous_release_as_caller_restores_quiet_runs() {
+fn previous_release_as_caller_restores_each_run() {
     live_all(Previous::Caller);
 }
 
 #[test]
 #[ignore = "slow"]
-fn previous_release_as_agent_restores_quiet_runs() {
+fn previous_release_as_agent_restores_each_run() {
     live_all(Previous::Agent);
 }
 

@@ -41,12 +41,7 @@ impl Partner {
             root: &self.dir,
             mode: sides.there.source_mode.or(sides.there.mode),
             is_backup: sides.there.is_backup() && !selections.iter().any(|selection| selection.reverted),
-            // An agent of 0.7.0 can do none of these.
-            form: Form {
-                with_attributes: sides.there.sends_reports,
-                with_holes: sides.there.sends_reports,
-                compresses: sides.there.sends_reports && options.compresses && self.target.host.is_some(),
-            },
+            form: Form { with_attributes: true, compresses: options.compresses && self.target.host.is_some() },
             options,
             progress: self.terms.progress.clone(),
         };
@@ -64,7 +59,8 @@ impl Partner {
 
     /// Returns the runs of the backup, each with true if all its versions are still there.
     pub async fn runs(&mut self) -> Result<Vec<(Run, bool)>, PartnerError> {
-        let (mut ssh, sides) = self.greet_for_report().await?;
+        let (mut ssh, sides) = self.greet().await?;
+        self.check_prepared(&sides)?;
         if !sides.there.is_backup() {
             return Err(Error::Rejected(format!("{} is no backup, so it has no runs", self.target)).into());
         }
@@ -77,7 +73,8 @@ impl Partner {
     }
 
     pub async fn verify(&mut self) -> Result<Verified, PartnerError> {
-        let (mut ssh, sides) = self.greet_for_report().await?;
+        let (mut ssh, sides) = self.greet().await?;
+        self.check_prepared(&sides)?;
         let verified = async {
             send(&mut ssh.input, &Query::Verify { reports_progress: self.settings.reports_progress }).await?;
             let differences = receive_list(&mut ssh.output.0).await?.into_iter().map(|(Name(path), what)| (path, what));
@@ -86,15 +83,6 @@ impl Partner {
         };
         let verified = verified.await;
         self.finish(ssh, verified).await
-    }
-
-    async fn greet_for_report(&mut self) -> Result<(Ssh, Sides), PartnerError> {
-        let (ssh, sides) = self.greet().await?;
-        self.check_prepared(&sides)?;
-        match self.login.as_ref().filter(|_| !sides.there.sends_reports) {
-            Some(login) => Err(login.other_version("version 0.7.0, which lacks this command".to_owned()).into()),
-            None => Ok((ssh, sides)),
-        }
     }
 
     fn check_prepared(&self, sides: &Sides) -> Result<(), Mismatch> {

@@ -8,6 +8,7 @@ use super::plan::Version;
 use super::terms::{RestoreOptions, Selection};
 use crate::folder::attributes::{Blob, Wanted, is_root};
 use crate::merge::{Entry, RelPath, WallTime};
+use crate::peer::always_true::AlwaysTrue;
 use crate::peer::backup::attributes::List;
 use crate::peer::device_names::format_time;
 use crate::peer::error::Error;
@@ -27,17 +28,17 @@ impl Listing {
     pub(super) async fn request(
         ssh: &mut Ssh,
         selection: &Selection,
-        Form { with_attributes, with_holes, compresses }: Form,
+        Form { with_attributes, compresses }: Form,
     ) -> io::Result<Self> {
         let (Selection { path, at, reverted }, from) = (selection.clone(), &mut ssh.output.0);
         let query = Query::Retrieve {
             path: Name(path.clone()),
             at,
             reverted,
-            with_parents: true,
-            with_run: true,
+            with_parents: AlwaysTrue,
+            with_run: AlwaysTrue,
+            with_holes: AlwaysTrue,
             with_attributes,
-            with_holes,
             compresses,
         };
         send(&mut ssh.input, &query).await?;

@@ -79,7 +79,7 @@ impl Restore<'_> {
         }
         if lacks_attributes && self.is_backup {
             tracing::warn!(
-                "owners, ACLs, extended attributes and hard links are not restored: that needs a backup without sync-peer 0.7.0"
+                "owners, ACLs, extended attributes and hard links are not restored: this run was made before sync-peer 0.8.0"
             );
         }
         if selections.len() > 1 {
