@@ -27,7 +27,7 @@ use super::paths::put_path;
 use super::request::{PendingRequest, RecentNotices, Request, Response};
 use super::rules_channel::RulesSender;
 use super::status::{Amount, SyncStatus};
-use crate::folder::{Change, Disk, IgnoreRules, is_in_repository};
+use crate::folder::{Change, Disk, IgnoreRules};
 use crate::merge::{DeviceId, RelPath, WallTime};
 use crate::sync::{BUNDLE_BYTES, Clock, Copies, Engine, Keep, Message, Notice, Packet, Work};
 use netbelt_base::helpers::counted;
@@ -51,8 +51,6 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of waiting paths in a status update, and in the response to a command.
 const WAITING_IN_UPDATE: usize = 5;
 const WAITING_IN_RESPONSE: usize = 1000;
-const REPOSITORY_CONFLICT: &str = "git ran on two peers, so the next commit may undo work. Add --ignore .git or delete this copy, \
-                                   and then check git log and run git reset on both";
 
 pub(super) enum Input {
     Joined {
@@ -256,10 +254,9 @@ pub(super) fn run(
                 _ => Ok(()),
             };
             if let Notice::Conflict { copy, .. } = &notice
-                && is_in_repository(copy.as_bytes())
-                && engine.repository_conflicts().next().is_some()
+                && let Some((_, advice)) = engine.repository_conflicts().find(|(other, _)| *other == copy)
             {
-                tracing::error!("{copy}: {REPOSITORY_CONFLICT}");
+                tracing::error!("{copy}: {advice}");
             }
             recorded.unwrap_or_else(|error| tracing::error!("{}", (config.explain)(error)));
             pending_requests.iter_mut().for_each(|request| request.on_notice(&notice));
@@ -524,7 +521,6 @@ fn current_status<'a>(
         );
         json!({ "path": counted(files as u64, "file"), "why": why })
     });
-    let repositories = engine.repository_conflicts().map(|copy| (copy, REPOSITORY_CONFLICT));
     let settled = engine.is_settled();
     SyncStatus {
         lacking: those(&|peer| engine.is_lacking(peer) || engine.has_failed_barrier(peer)),
@@ -538,7 +534,7 @@ fn current_status<'a>(
         release: Some(env!("CARGO_PKG_VERSION").to_owned()),
         records_runs: AlwaysTrue,
         keeps_attributes: true,
-        skipped: engine.troubles().chain(repositories).map(with_reason).chain(doubtful).collect(),
+        skipped: engine.troubles().chain(engine.repository_conflicts()).map(with_reason).chain(doubtful).collect(),
         left: left.count(engine, settled),
         unwatched: engine.unwatched().iter().filter(|_| has_watcher).map(ToString::to_string).collect(),
     }

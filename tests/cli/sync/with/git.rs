@@ -150,3 +150,27 @@ fn status_on_the_server_undoes_no_commit() {
         assert_eq!(commit("echo 2 >b; git add b"), "b", "{options}");
     }
 }
+
+#[test]
+fn fetch_takes_no_commit_off_a_branch_in_a_reftable() {
+    let site = Site::new();
+    if site.shell("git init -qb main --ref-format=reftable origin 2>/dev/null || echo old") == "old" {
+        return skip("git 2.45");
+    }
+    site.shell("git -C origin commit -qm first --allow-empty; git clone -q --ref-format=reftable origin app");
+    let branches =
+        || site.shell("for at in app server; do git -C $at fsck --no-dangling; git -C $at log --format=%s; done");
+    site.once("app", "server").expect(0);
+    site.shell("git -C origin commit -qm upstream --allow-empty; git -C app commit -qm mine --allow-empty");
+    site.shell("git -C server fetch -q; git -C server pack-refs");
+    site.once("app", "server").expect(1).expect_stderr(&["each keeps its own branches", "delete this copy"]);
+    assert_eq!(branches(), "mine first first");
+    assert_eq!(site.shell("git -C server log -1 --format=%s origin/main"), "upstream");
+
+    site.shell("git -C server pull -q ../app main");
+    site.once("app", "server").expect(1);
+    site.shell("rm app/.git/reftable/tables*conflict*");
+    site.once("app", "server").expect(0);
+    assert_eq!(branches(), "mine first mine first");
+    assert_eq!(site.shell("git -C app log -1 --format=%s origin/main"), "upstream");
+}

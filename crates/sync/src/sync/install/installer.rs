@@ -221,13 +221,17 @@ impl Installer {
             };
         }
         let Some(before) = shared.entry_if_unchanged(path)? else { return Ok(StepOutcome::NeedsScan(path.clone())) };
+        if shared.is_locked_by_git(path) {
+            return Err(io::Error::other("git has locked it. If no git is running, delete the .lock file beside it"));
+        }
         let aside = shared.new_aside();
         shared.disk.rename_new(temp, &aside)?;
         if let Err(error) = self.place(shared, &aside, path, &known, |it, shared| it.exchange(shared, &aside, path)) {
             shared.disk.rename_new(&aside, temp)?;
             return Err(error);
         }
-        if !self.matches_index(shared, &aside, &before)? && !mutant!("sync_no_look_after_exchange") {
+        let is_in_use = !self.matches_index(shared, &aside, &before)? || shared.is_locked_by_git(path);
+        if is_in_use && !mutant!("sync_no_look_after_exchange") {
             self.exchange(shared, &aside, path)?;
             shared.index.cancel_placement(&shared.disk)?;
             self.restage(shared, temp, path, aside, known.on_disk, ready)?;

@@ -3,12 +3,14 @@
 //! - `installer` executes a step without overwriting an unscanned local change.
 //! - `new_directory` and `move_directory` create or rename a whole directory in one step.
 //! - `mirror` and `mirror_state` make a directory only receive.
+//! - `reftable` keeps the references of a git repository in a conflict.
 
 pub(super) mod installer;
 pub(super) mod mirror;
 pub(super) mod mirror_state;
 pub(super) mod move_directory;
 pub(super) mod new_directory;
+pub(super) mod reftable;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -271,7 +273,7 @@ impl<F: FileSystem> Engine<F> {
             last.1 && is_free(path)
         };
         let mut paths: BTreeSet<_> = self.shared.todo.wanted().ready().iter().filter(can_change).cloned().collect();
-        if self.keep_own_files(&mut paths)? {
+        if self.keep_own_files(&mut paths)? || self.shared.keep_reftables(&mut paths)? {
             self.plan = Plan::default();
             return Ok(true);
         }

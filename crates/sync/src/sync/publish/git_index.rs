@@ -52,7 +52,7 @@ impl<F: FileSystem> Engine<F> {
 }
 
 impl<F: FileSystem> Shared<F> {
-    const fn is_two_way(&self) -> bool {
+    pub(in crate::sync) const fn is_two_way(&self) -> bool {
         self.mirror.is_none() && !self.is_source
     }
 

@@ -12,6 +12,7 @@ use super::renames::detect_rename;
 use super::scanner::{Hashing, Scanner, missing_sync_dir_error};
 use crate::folder::{FileSystem, is_absent};
 use crate::merge::RelPath;
+use crate::sync::install::reftable;
 use crate::sync::recovery::leftovers::may_be_lost;
 use crate::sync::shared::Shared;
 use crate::sync::todo::{Check, DEBOUNCE};
@@ -58,7 +59,10 @@ impl<F: FileSystem> Scanner<F> {
             }
             return shared.fetch_again(path.clone());
         }
-        if check.is_second {
+        // The deletion of a table must follow git's new list, or a peer would publish the table again.
+        let precedes_list =
+            reftable::list_of(path).is_some_and(|list| shared.todo.checks().get(&list).is_some_and(|it| !it.is_second));
+        if check.is_second && !precedes_list {
             self.missing.insert(path.clone());
         } else {
             self.check_later(shared, path.clone(), DEBOUNCE, Check { is_second: true, ..check });

@@ -22,6 +22,7 @@ mod patches;
 mod peers;
 mod permissions;
 mod reboots;
+mod reftable;
 mod replaced;
 mod rules;
 mod runs;

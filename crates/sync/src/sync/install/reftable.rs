@@ -1,0 +1,107 @@
+//! Keeps each peer's branches if git has run on two peers, in a repository with the format reftable.
+//!
+//! All references and reflogs are in immutable tables, and `tables.list` names the current ones. Every change of a reference replaces that
+//! list, so a fetch conflicts with a commit. If the winning list replaced the other, the commit would leave its branch and its reflog.
+//!
+//! - A peer whose list has become a conflict copy keeps that list, until a user deletes the copy.
+//! - A table stays while the list on this disk names it. If that list stays too, the peer publishes the table again.
+//! - The list is not replaced while git has locked it, because git would overwrite the new version with one that it derives from the old.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use crate::folder::FileSystem;
+use crate::merge::{Change, Entry, Recall, RelPath};
+use crate::sync::log::read_all;
+use crate::sync::shared::Shared;
+
+const DIRECTORY: &[u8] = b"reftable";
+const LIST: &[u8] = b"tables.list";
+const LOCK: &[u8] = b"tables.list.lock";
+/// git keeps the number of tables logarithmic, so a larger file is no list.
+const MAX_LIST_BYTES: u64 = 1 << 20;
+
+fn is_in_directory(path: &RelPath) -> bool {
+    path.as_bytes().rsplit(|byte| *byte == b'/').nth(1) == Some(DIRECTORY)
+}
+
+pub(in crate::sync) fn is_list(path: &RelPath) -> bool {
+    path.name() == LIST && is_in_directory(path)
+}
+
+/// Returns the list beside `path`, if `path` may be a table.
+pub(in crate::sync) fn list_of(path: &RelPath) -> Option<RelPath> {
+    if !is_in_directory(path) || path.name() == LIST {
+        return None;
+    }
+    path.parent()?.join(LIST).ok()
+}
+
+impl<F: FileSystem> Shared<F> {
+    /// Returns true if `path` is a list whose version on this disk has lost a conflict.
+    pub(in crate::sync) fn has_losing_list(&self, path: &RelPath) -> bool {
+        if !is_list(path) || !self.is_two_way() {
+            return false;
+        }
+        let tree = self.history.tree();
+        !self.is_indexed_as_shown(path, path)
+            && tree.conflicts().any(|(copy, of)| of == path && self.is_indexed_as_shown(path, copy))
+    }
+
+    /// Returns true if the indexed file at `path` has the content that the tree shows at `place`.
+    fn is_indexed_as_shown(&self, path: &RelPath, place: &RelPath) -> bool {
+        let shown = self.history.tree().at(place);
+        self.index.get(path).zip(shown).is_some_and(|(known, node)| known.on_disk.entry.is_alike(&node.entry))
+    }
+
+    /// If a peer has deleted the table at `path`, but the list on this disk still names it, returns that list.
+    pub(in crate::sync) fn list_that_needs(&self, path: &RelPath) -> Option<RelPath> {
+        let list = list_of(path)?;
+        let is_deleted = self.index.get(path).is_some() && self.history.tree().at(path).is_none();
+        if !is_deleted || !self.is_two_way() || self.index.get(&list).is_none() {
+            return None;
+        }
+        let file = self.disk.open(&list).ok()?;
+        if self.disk.stat_file(&file).ok()?.size > MAX_LIST_BYTES {
+            return None;
+        }
+        let names = read_all(&self.disk, &file).ok()?;
+        names.split(|byte| *byte == b'\n').any(|name| name == path.name()).then_some(list)
+    }
+
+    /// Returns true if `path` is a list that git is about to replace.
+    pub(super) fn is_locked_by_git(&self, path: &RelPath) -> bool {
+        let has_lock = |directory: RelPath| directory.join(LOCK).is_ok_and(|lock| self.disk.stat(&lock).is_ok());
+        is_list(path) && self.is_two_way() && path.parent().is_some_and(has_lock)
+    }
+
+    /// Takes the lists and tables that must stay as they are out of `paths`, which are about to be installed. Returns true if it has
+    /// published a table again.
+    pub(super) fn keep_reftables(&mut self, paths: &mut BTreeSet<RelPath>) -> io::Result<bool> {
+        let mut tables: Vec<(RelPath, Entry)> = Vec::new();
+        paths.retain(|path| {
+            let Some(list) = self.list_that_needs(path) else { return !self.has_losing_list(path) };
+            // Otherwise a newer list is on its way, and the deletion follows it.
+            if self.is_indexed_as_shown(&list, &list) || self.has_losing_list(&list) {
+                tables.extend(self.index.get(path).map(|known| (path.clone(), known.on_disk.entry.clone())));
+            }
+            false
+        });
+        if tables.is_empty() {
+            return Ok(false);
+        }
+        let kept: Vec<_> = tables.iter().map(|(path, _)| path.clone()).collect();
+        self.recall(Recall::Heads(&kept))?;
+        let mut changes = Vec::new();
+        for (path, entry) in tables {
+            let deletions = self.history.tree().heads(&path);
+            changes.push(Change::new(path, Some(entry), deletions));
+        }
+        if let Err(error) = self.publish_before_install(changes)? {
+            for path in kept {
+                self.record_error(path, &error);
+            }
+        }
+        Ok(true)
+    }
+}
