@@ -1,4 +1,4 @@
-//! Tests of a change of the nodes or the rule of `replica-node`, between a stop and a start of all nodes.
+//! Tests of a change of the nodes, the rule or the mode of `replica-node`.
 
 use crate::common::cluster::status;
 use crate::common::replicas::Replicas;
@@ -9,6 +9,14 @@ fn restart_as(replicas: &mut Replicas, count: usize, new_count: usize) {
     (0..count).for_each(|number| replicas.kill(number));
     replicas.resize(new_count);
     (0..new_count).for_each(|number| replicas.start(number));
+}
+
+#[track_caller]
+fn wait_until_it_waits_for_first(replicas: &Replicas, number: usize) {
+    eventually("that it waits", || {
+        let health = status(replicas.addr(number)).map_err(|error| error.to_string())?["health"].to_string();
+        if health.ends_with("no answer from node-1\"") { Ok(()) } else { Err(health) }
+    });
 }
 
 #[test]
@@ -34,13 +42,84 @@ fn votes_begin_only_with_the_node_that_has_the_last_write() {
     run(replicas.command(1)).expect(5).expect_stderr(&["stop all nodes", "pass --rule lowest --replication async"]);
     replicas.kill(0);
     (1..3).for_each(|number| replicas.start(number));
-    eventually("that it waits", || {
-        let health = status(replicas.addr(1)).map_err(|error| error.to_string())?["health"].to_string();
-        if health.ends_with("no answer from node-1\"") { Ok(()) } else { Err(health) }
-    });
+    wait_until_it_waits_for_first(&replicas, 1);
     replicas.start(0);
     replicas.put_at_leader("b", "2");
     (0..3).for_each(|number| replicas.wait_for(number, "last", Some("1")));
+}
+
+#[test]
+fn lossless_mode_begins_only_with_the_node_that_has_the_last_write() {
+    let mut replicas = Replicas::of_three(&["--replication", "async"]);
+    replicas.put(0, "a", "1");
+    replicas.wait_same();
+    (1..3).for_each(|number| replicas.kill(number));
+    replicas.put(0, "last", "1");
+    replicas.kill(0);
+    replicas.set_flags(&[]);
+    (1..3).for_each(|number| replicas.start(number));
+    wait_until_it_waits_for_first(&replicas, 1);
+    replicas.kill(1);
+    replicas.start(1);
+    wait_until_it_waits_for_first(&replicas, 1);
+    replicas.start(0);
+    replicas.put_at_leader("b", "2");
+    (0..3).for_each(|number| replicas.wait_for(number, "last", Some("1")));
+}
+
+#[test]
+fn unchanged_mode_and_a_weaker_one_wait_for_no_node() {
+    let asynchronous = &["--replication", "async"][..];
+    for (before, after) in [(&[][..], &[][..]), (asynchronous, asynchronous), (&[], asynchronous)] {
+        let mut replicas = Replicas::of_three(before);
+        replicas.put(0, "a", "1");
+        replicas.wait_same();
+        (0..3).for_each(|number| replicas.kill(number));
+        replicas.set_flags(after);
+        (1..3).for_each(|number| replicas.start(number));
+        replicas.put_at_leader("b", "2");
+    }
+}
+
+#[test]
+fn lossless_mode_begins_node_by_node() {
+    let mut replicas = Replicas::of_three(&["--replication", "async"]);
+    replicas.put(0, "a", "1");
+    replicas.set_flags(&["--change-settings"]);
+    for number in [2, 0, 1] {
+        replicas.wait_same();
+        replicas.stop(number);
+        replicas.put_at_leader(&format!("k{number}"), "1");
+        replicas.start(number);
+        replicas.wait_for(number, &format!("k{number}"), Some("1"));
+    }
+    replicas.put_at_leader("b", "2");
+    replicas.wait_same();
+
+    // The change is complete, so two nodes suffice again.
+    (0..3).for_each(|number| replicas.kill(number));
+    replicas.set_flags(&[]);
+    (1..3).for_each(|number| replicas.start(number));
+    for key in ["a", "k0", "k1", "k2"] {
+        replicas.wait_for(1, key, Some("1"));
+    }
+    replicas.put_at_leader("c", "3");
+}
+
+#[test]
+fn lossless_mode_without_a_directory_must_be_accepted() {
+    let mut replicas = Replicas::of_three(&["--replication", "async"]);
+    replicas.put(0, "a", "1");
+    replicas.wait_same();
+    (0..3).for_each(|number| replicas.kill(number));
+    replicas.wipe(0);
+    replicas.set_flags(&["--accept-loss"]);
+    (0..2).for_each(|number| replicas.start(number));
+    replicas.set_flags(&[]);
+    run(replicas.command(2)).expect(6).expect_stderr(&["needs 3 of them", "--accept-loss"]);
+    replicas.set_flags(&["--accept-loss"]);
+    replicas.start(2);
+    replicas.wait_for(0, "a", Some("1"));
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! Changes the list of nodes, or begins to vote, between a stop and a start of all nodes.
+//! Changes the list of nodes, or begins to vote, between a stop and a start of all nodes. Also enters a lossless mode, which a node can do
+//! while its peers run.
 //!
 //! Each node with data first gets the [`Past`] of every listed node, and [`judge`]s whether they hold all acknowledged writes. It then
 //! [rejoins](super::Ask::Rejoin), as the new and empty nodes do, so that only the newest log of all can win the next election.

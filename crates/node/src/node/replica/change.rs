@@ -1,4 +1,5 @@
-//! Holds a node with data back after a change of its nodes or its rule, until all listed nodes have shown that no write is lost.
+//! Holds a node with data back after a change of its nodes, or to votes or a lossless mode, until all listed nodes have shown that no
+//! write is lost.
 //!
 //! The node accepts no link before that, and stores nothing, so a mistyped list changes nothing. `change.json` then keeps the past that
 //! the node has stated, because slower peers still ask for it. A stored vote shows that the node has the newest log, and voids the file.
@@ -22,7 +23,7 @@ use crate::peering::roster::{Heard, Roster};
 
 const FORMAT: u32 = 1;
 
-/// The reason why a node does not start with other nodes or another rule than before.
+/// The reason why a node does not start with other nodes, another rule or a safer mode than before.
 #[derive(Debug, thiserror::Error)]
 pub enum ChangeError {
     #[error(
@@ -138,7 +139,7 @@ pub(super) async fn agree(
             past.check_kept(names.iter()).map_err(refuse)?;
         }
         let why = format!(
-            "the nodes or the rule have changed, so {me} waits for all nodes, and has no answer from {}",
+            "the nodes, the rule or the mode have changed, so {me} waits for all nodes, and has no answer from {}",
             listed(&silent)
         );
         progress.report(&why, true);
