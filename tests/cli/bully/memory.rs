@@ -90,6 +90,25 @@ fn nodes_are_replaced_one_by_one_without_their_directories() {
 }
 
 #[test]
+fn advice_after_a_start_without_the_volume_lets_the_node_lead_again() {
+    let mut electors = Electors::of(3, &TIMES).started();
+    let (data_dir, volume) = (electors.dir().join("3.bully"), electors.dir().join("volume"));
+    wait_for_votes(&electors, 3);
+    electors.kill(3);
+    fs::rename(&data_dir, &volume).unwrap();
+    electors.start(3);
+    let without_volume = wait_for_votes(&electors, 3);
+    wipe(&mut electors, 3);
+    fs::rename(&volume, &data_dir).unwrap();
+    let advice = "move the directory of 3 away, and start 3 with an empty one";
+    run(electors.invocation(3)).expect(5).expect_stderr(&[advice]);
+
+    fs::rename(&data_dir, &volume).unwrap();
+    electors.start(3);
+    assert!(wait_for_votes(&electors, 3) > without_volume);
+}
+
+#[test]
 #[ignore = "slow"]
 fn wiped_node_votes_only_after_all_peers_have_answered() {
     for flags in [&[][..], &["--peers-have-no-data"], &["--peers-have-no-data", "--first-term", "5"]] {

@@ -1,5 +1,6 @@
 //! Tests of `replica-node` without options of mode: copies on a majority, current reads, and lost directories.
 
+use std::fs;
 use std::time::Duration;
 
 use crate::common::cluster::status;
@@ -76,6 +77,32 @@ fn wiped_node_rejoins_by_itself_and_votes_again() {
     replicas.wait_same();
     replicas.kill(0);
     replicas.put_at_leader("b", "2");
+}
+
+#[test]
+fn advice_after_a_start_without_the_volume_keeps_the_writes() {
+    let mut replicas = Replicas::of_three(&[]);
+    let (data_dir, volume) = (replicas.data_dir(2), replicas.dir().join("volume"));
+    replicas.put(0, "a", "1");
+    replicas.wait_same();
+    replicas.kill(2);
+    fs::rename(&data_dir, &volume).unwrap();
+    replicas.start(2);
+    replicas.put_at_leader("b", "2");
+    replicas.wait_for(2, "b", Some("2"));
+    replicas.wait_same();
+    replicas.wipe(2);
+    fs::rename(&volume, &data_dir).unwrap();
+    let advice = "move the directory of node-3 away, and start node-3 with an empty one";
+    run(replicas.command(2)).expect(5).expect_stderr(&[advice]);
+
+    fs::rename(&data_dir, &volume).unwrap();
+    replicas.start(2);
+    replicas.wait_for(2, "b", Some("2"));
+    replicas.wait_same();
+    replicas.kill(0);
+    replicas.put_at_leader("c", "3");
+    replicas.wait_for(2, "a", Some("1"));
 }
 
 #[test]

@@ -71,17 +71,17 @@ impl PeerRejected {
                 "{peer} belongs to cluster {theirs}, and {me} belongs to cluster {ours}. Check {peers} and {join} of both nodes; see \
                  docs/recovery.md, 'Two clusters'"
             ),
-            Self::OtherIncarnation { me, peer } => format!(
+            Self::OtherIncarnation { me, peer } if membership == Membership::Changing => format!(
                 "{me} knows {peer} by another data directory, and a node that lost its data must not vote. Start {peer} with its old \
-                 directory; if that is lost, {}{}",
-                names.lost_directory(),
-                if membership == Membership::Changing {
-                    format!(
-                        ". If {peer} was replaced while {me} was down, run raft-ctl transfer, so that another member leads"
-                    )
-                } else {
-                    String::new()
-                }
+                 directory; if that is lost, {}. If {peer} was replaced while {me} was down, run raft-ctl transfer, so that another \
+                 member leads",
+                names.lost_directory()
+            ),
+            // These nodes accept an empty directory by themselves, so the rejected directory is usually the older one. It may lack
+            // acknowledged writes and votes. The node does not clear it, because a stale `me` rejects a healthy peer in the same way.
+            Self::OtherIncarnation { me, peer } => format!(
+                "{me} knows {peer} by another data directory, as after one start without its volume. If the other nodes serve, move the \
+                 directory of {peer} away, and start {peer} with an empty one; otherwise see docs/recovery.md, 'A replaced data directory'"
             ),
             Self::Emptied { me, peer, .. } if membership == Membership::Replicated => format!(
                 "{peer} has a new, empty data directory. It rejoins by itself once all nodes run and the others have a leader. If they \
