@@ -52,8 +52,8 @@ pub(crate) fn shortage(nodes: &[(String, DiskRoom)], bytes: u64) -> Option<Strin
     let limit = nodes.iter().filter_map(|(_, room)| room.max_stored_bytes).min();
     if let Some(limit) = limit.filter(|limit| bytes > ceiling(*limit)) {
         return Some(format!(
-            "the data takes {bytes} bytes on disk, and may take {limit}, a tenth of the smallest volume, so nothing was changed. Restart \
-             the nodes with larger volumes, or with a limit of their own such as --max-data"
+            "the data takes {bytes} bytes on disk, and may take {limit}, a tenth of the smallest volume, so nothing was changed. Enlarge \
+             the volumes, or restart the nodes with a limit of their own such as --max-data"
         ));
     }
     nodes.iter().find_map(|(id, room)| {

@@ -6,12 +6,13 @@
 //! ```
 //!
 //! The smallest given limit applies. Without one, the data must fit the smallest memory and the smallest volume. A node stores what its
-//! peers have stated, so that a small member is protected while it is down.
+//! peers have stated, so that a small member is protected while it is down. If its volume grows, it dials its peers again.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::{fmt, fs};
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
@@ -31,6 +32,8 @@ use netbelt_base::atomic_file::AtomicFile;
 
 const HEADER: HeaderName = HeaderName::from_static("netbelt-max-data");
 const VOLUME: HeaderName = HeaderName::from_static("netbelt-volume");
+/// A volume counts as larger once it has grown by this part of its size. On ZFS, the size changes all the time.
+const GROWTH_DIVISOR: u64 = 100;
 
 /// The limit of one node's memory. The one that takes precedence compares less.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -92,7 +95,7 @@ impl FromStr for Stated {
 #[derive(Debug)]
 pub(crate) struct Quota {
     id: NodeId,
-    own: Capacity,
+    own: Mutex<Capacity>,
     peers: watch::Sender<BTreeMap<NodeId, Capacity>>,
     file: PathBuf,
     max_history: Option<u64>,
@@ -105,8 +108,6 @@ pub(crate) struct Quota {
 
 impl Quota {
     /// Loads the limits of the peers from the data directory `dir`. A peer whose line is damaged states its limit again when it connects.
-    ///
-    /// `volume` is measured once, at the start. On ZFS, it would otherwise shrink while other datasets grow.
     pub(crate) fn open(id: NodeId, given: Option<u64>, dir: &Path, volume: Option<u64>) -> Self {
         let default = Budget::of_process().data();
         if let Some(given) = given.filter(|given| given / 2 > default) {
@@ -127,7 +128,7 @@ impl Quota {
         let peers = parse_peers(&fs::read_to_string(&file).unwrap_or_default());
         Self {
             id,
-            own: Capacity { stated: given.map_or(Stated::FromMemory(default), Stated::Given), volume },
+            own: Mutex::new(Capacity { stated: given.map_or(Stated::FromMemory(default), Stated::Given), volume }),
             peers: watch::Sender::new(peers),
             file,
             max_history: None,
@@ -167,9 +168,28 @@ impl Quota {
         self.fullness.log(percent, usage, has_rejected);
     }
 
+    fn own(&self) -> MutexGuard<'_, Capacity> {
+        self.own.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records a measurement of this node's volume, and returns true if the volume has grown.
+    ///
+    /// The largest size since the start counts. On ZFS, the limit would otherwise shrink while other datasets grow.
+    pub(crate) fn record_own_volume(&self, bytes: u64) -> bool {
+        let mut own = self.own();
+        let has_grown = own.volume.is_some_and(|known| bytes.saturating_sub(known) > known / GROWTH_DIVISOR);
+        if has_grown {
+            own.volume = Some(bytes);
+            drop(own);
+            self.peers.send_modify(|_| ()); // wakes `changed`
+        }
+        has_grown
+    }
+
     pub(crate) fn introduce(&self, headers: &mut HeaderMap) {
-        headers.insert(HEADER, HeaderValue::try_from(self.own.stated.to_string()).expect("the text is ASCII"));
-        if let Some(volume) = self.own.volume {
+        let own = *self.own();
+        headers.insert(HEADER, HeaderValue::try_from(own.stated.to_string()).expect("the text is ASCII"));
+        if let Some(volume) = own.volume {
             headers.insert(VOLUME, volume.into());
         }
         if let Some(offers) = &self.offers {
@@ -204,7 +224,7 @@ impl Quota {
         file.commit_unsynced()
     }
 
-    /// Waits until the limit or the offer of a peer changes after this call.
+    /// Waits until a limit or the offer of a peer changes after this call.
     pub(crate) fn changed(&self) -> impl Future<Output = ()> + use<> {
         let mut peers = self.peers.subscribe();
         async move { drop(peers.changed().await) }
@@ -220,8 +240,9 @@ impl Quota {
 
     /// Returns the cluster's limits for a store of `size`. Only those of members count.
     pub(crate) fn usage(&self, size: DataSize, is_member: impl Fn(NodeId) -> bool) -> Usage {
+        let own = *self.own();
         let peers = self.peers.borrow();
-        let members = peers.iter().filter(|(id, _)| is_member(**id)).chain([(&self.id, &self.own)]);
+        let members = peers.iter().filter(|(id, _)| is_member(**id)).chain([(&self.id, &own)]);
         let (stated, of) = members.clone().map(|(id, its)| (its.stated, *id)).min().expect("this node is among them");
         let volume = members.filter_map(|(id, its)| Some((its.volume?, *id))).min();
         let (Stated::Given(data) | Stated::FromMemory(data)) = stated;
@@ -282,6 +303,14 @@ mod tests {
         assert_eq!(limit(&quota, 3), (500, Bound::Given("--max-data", n1)));
         quota.record(n3, capacity(Stated::Given(400), None));
         assert_eq!(limit(&quota, 3), (400, Bound::Given("--max-data", n3)));
+    }
+
+    #[test]
+    fn limit_follows_a_volume_that_grows_but_not_one_that_shrinks_or_wavers() {
+        let dir = tempfile::tempdir().unwrap();
+        let quota = Quota::open(NodeId::numbered(1), None, dir.path(), Some(1000));
+        let steps = [1000, 500, 1010, 2000, 1000].map(|bytes| (quota.record_own_volume(bytes), limit(&quota, 1).0));
+        assert_eq!(steps, [(false, 100), (false, 100), (false, 100), (true, 200), (false, 200)]);
     }
 
     #[test]

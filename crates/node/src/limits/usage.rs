@@ -101,7 +101,7 @@ impl fmt::Display for Usage {
             Bound::Volume(node) => write!(
                 f,
                 "the data takes {} on disk, of the {} that the volume of {node} allows, which is a tenth of its size. Delete keys, or \
-                 restart {node} with a larger volume",
+                 enlarge the volume",
                 size(self.size.on_disk),
                 size(self.limits.data_on_disk)
             ),

@@ -18,6 +18,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::driver::{Handle, Stopped};
@@ -42,6 +43,7 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(20);
 pub struct Outbox {
     main: Lane,
     urgent: Lane,
+    reopen_urgent: Notify,
     timing: Mutex<Timing>,
     dropped: AtomicU64,
     /// The bytes of the messages that were queued, without their frames.
@@ -114,6 +116,11 @@ impl Outbox {
 
     pub(crate) fn restart_grace(&self) {
         self.timing().down_since = Some(Instant::now());
+    }
+
+    /// Dials the urgent lane again. Its messages take the main lane meanwhile.
+    pub(super) fn repeat_handshake(&self) {
+        self.reopen_urgent.notify_one(); // also reaches a lane whose dial is in flight with the old headers
     }
 
     pub fn dropped(&self) -> u64 {
@@ -220,8 +227,10 @@ where
         if let Some(Connection { stream, session, round_trip }) = connection {
             let failed = outbox.urgent.connect(stream, session);
             outbox.on_round_trip(round_trip);
-            let error = failed.await;
-            tracing::debug!("lost the urgent connection to {name}: {error}");
+            tokio::select! {
+                error = failed => tracing::debug!("lost the urgent connection to {name}: {error}"),
+                () = outbox.reopen_urgent.notified() => continue,
+            }
         }
         backoff.wait().await;
     }

@@ -120,6 +120,13 @@ impl<P: Copy + Ord> Links<P> {
         lock(&self.0.pulsing).spare_disk = bytes;
     }
 
+    /// Sends each peer the current headers of the handshake, without interrupting the messages.
+    pub(crate) fn repeat_handshakes(&self) {
+        for link in self.lock().values() {
+            link.outbox.repeat_handshake();
+        }
+    }
+
     pub(crate) fn observe(&self, observation: Observation<P>) {
         if let Some(observer) = &*lock(&self.0.observer) {
             observer(observation);

@@ -1,15 +1,19 @@
-//! Passes the cluster's limit to the machine, logs a full store, and returns memory and disk space to the system after deletes.
+//! Passes the cluster's limit to the machine, follows a growing volume, logs a full store, and returns memory and disk space to the system
+//! after deletes.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Protocol;
 
 use crate::limits::budget::Budget;
 use crate::limits::quota::Quota;
 use crate::limits::system_memory;
-use crate::limits::usage::Usage;
+use crate::limits::usage::{Usage, size};
 use crate::net::driver::{Handle, Stopped};
+use crate::net::links::Links;
+use crate::net::writer::DiskMetrics;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Less than this is not worth a snapshot, or a walk through the heap.
@@ -48,6 +52,19 @@ pub(super) async fn run<P: Protocol + 'static>(
             heap.trim();
         }
         drop(tokio::time::timeout(INTERVAL, changed).await);
+    }
+}
+
+/// Raises this node's limit when its volume grows, and states the new size to the peers. Never returns.
+pub(super) async fn follow_volume(quota: Arc<Quota>, disk: DiskMetrics, links: Links<NodeId>) {
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        if let Some(space) = disk.space()
+            && quota.record_own_volume(space.total_bytes)
+        {
+            tracing::info!("the volume has grown to {}", size(space.total_bytes));
+            links.repeat_handshakes();
+        }
     }
 }
 

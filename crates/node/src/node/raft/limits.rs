@@ -44,6 +44,7 @@ pub(super) fn spawn<A: Served>(tasks: &Tasks, handle: &Handle<Replicated<A>>, in
     let compacting = Arc::clone(api);
     let compact = async move || compacting.compact().await;
     let (own, disk, links) = (Arc::clone(&quota), info.disk.clone(), info.members.links().clone());
+    tasks.spawn(upkeep::follow_volume(Arc::clone(&quota), disk.clone(), links.clone()));
     let update = move |machine: &mut Replicated<A>, usage: &Usage| {
         links.announce_spare_disk(set_limits(machine, usage, &own, disk.space()));
     };
