@@ -54,6 +54,28 @@ fn allowed_origin_may_write() {
 }
 
 #[test]
+fn default_port_of_an_allowed_origin_may_be_omitted() {
+    let allowed = ["https://app.example:443", "http://Old.example:80", "http://[::1]:80", "http://odd.example:443"];
+    let (node, _dir) = single_node_with(&allowed.map(|origin| ["--allow-origin", origin]).concat());
+    for (origin, status) in [
+        ("https://app.example", 200),
+        ("https://app.example:443", 200),
+        ("http://old.example", 200),
+        ("http://[::1]", 200),
+        ("http://odd.example:443", 200),
+        ("http://app.example", 403),
+        ("http://app.example:443", 403),
+        ("https://app.example:8443", 403),
+        ("https://old.example", 403),
+        ("http://odd.example", 403),
+        ("https://odd.example", 403),
+    ] {
+        let response = send_request(&node, "PUT", "/key/k", &[&format!("origin: {origin}")], "1");
+        assert_eq!(response.status, status, "{origin}");
+    }
+}
+
+#[test]
 fn node_on_loopback_rejects_foreign_host_header() {
     let (node, _dir) = single_node_with(&[]);
     for host in ["127.0.0.1", "localhost:1", "[::1]:80", "node-1"] {

@@ -12,7 +12,7 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use hyper::header::{ACCEPT_LANGUAGE, HOST, HeaderName, HeaderValue, ORIGIN, TE};
+use hyper::header::{ACCEPT, ACCEPT_ENCODING, ACCEPT_LANGUAGE, HOST, HeaderMap, HeaderName, HeaderValue, ORIGIN, TE};
 use hyper::{Request, StatusCode, Version};
 
 use crate::http::grpc::status::is_grpc;
@@ -44,7 +44,21 @@ fn may_be_rebound<B>(request: &Request<B>) -> bool {
     let headers = request.headers();
     headers.contains_key(ACCEPT_LANGUAGE)
         && !headers.contains_key(SEC_FETCH_MODE)
+        && !offers_newer_codec(headers)
+        && !is_from_qt(headers)
         && !probe::is_check(request.uri().path())
+}
+
+/// Deno and most builds of Qt 6 offer Brotli or Zstandard. Browsers do so only with TLS, and a page cannot set this header.
+fn offers_newer_codec(headers: &HeaderMap) -> bool {
+    let lists = headers.get_all(ACCEPT_ENCODING).iter().filter_map(|list| list.to_str().ok());
+    lists.flat_map(|list| list.split([',', ';'])).any(|codec| matches!(codec.trim(), "br" | "zstd"))
+}
+
+/// Qt ends its languages with `*`, and sends no `Accept`. A page can set the languages only in requests to which the browser adds `Accept`.
+fn is_from_qt(headers: &HeaderMap) -> bool {
+    let takes_any_language = headers.get(ACCEPT_LANGUAGE).is_some_and(|list| list.as_bytes().ends_with(b",*"));
+    takes_any_language && !headers.contains_key(ACCEPT)
 }
 
 /// Like [`check`], but for a server that has no peers.
@@ -165,19 +179,42 @@ fn host_of<B>(request: &Request<B>) -> Result<Option<Authority<'_>>, Refusal> {
     }
 }
 
-/// Returns true if `origin`, such as `http://127.0.0.1:7001`, has the same host name and port as `host`.
+/// The origin of a web page, such as `http://127.0.0.1:7001`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Origin<'a> {
+    /// Stands for the scheme.
+    default_port: u16,
+    authority: Authority<'a>,
+}
+
+impl<'a> Origin<'a> {
+    /// Returns `None` for the origin `null`, and for schemes other than HTTP and HTTPS.
+    pub(crate) fn parse(bytes: &'a [u8]) -> Option<Self> {
+        let (scheme, authority) = str::from_utf8(bytes).ok()?.split_once("://")?;
+        let default_port = match scheme {
+            "http" => 80,
+            "https" => 443,
+            _ => return None,
+        };
+        Some(Self { default_port, authority: Authority::parse(authority)? })
+    }
+
+    fn is_at(self, host: Authority<'_>) -> bool {
+        let port = |of: Authority<'_>| of.port.unwrap_or(self.default_port);
+        self.authority.host.eq_ignore_ascii_case(host.host) && port(self.authority) == port(host)
+    }
+}
+
+/// Browsers omit the default port of the scheme.
+impl PartialEq for Origin<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.default_port == other.default_port && self.is_at(other.authority)
+    }
+}
+
+/// Returns true if `origin` has the same host name and port as `host`.
 fn is_origin_of(origin: &[u8], host: Authority<'_>) -> bool {
-    let Some((scheme, authority)) = std::str::from_utf8(origin).ok().and_then(|origin| origin.split_once("://")) else {
-        return false; // the origin `null` matches no host
-    };
-    let default_port = match scheme {
-        "http" => 80,
-        "https" => 443,
-        _ => return false,
-    };
-    let port = |of: Authority<'_>| of.port.unwrap_or(default_port);
-    Authority::parse(authority)
-        .is_some_and(|page| page.host.eq_ignore_ascii_case(host.host) && port(page) == port(host))
+    Origin::parse(origin).is_some_and(|origin| origin.is_at(host))
 }
 
 fn is_address(host: &str) -> bool {
@@ -213,5 +250,25 @@ mod tests {
             is_served("/kv/a", "other", &[]) && is_served("/kv/a", "other", &["accept-language", "sec-fetch-mode"])
         );
         assert!(is_served("/livez", "other", &["accept-language"]));
+    }
+
+    #[test]
+    fn deno_and_qt_differ_from_a_page_that_imitates_them() {
+        let is_page = |accept: Option<&str>, languages, codecs| {
+            let mut request = Request::get("/kv/a").header(ACCEPT_LANGUAGE, languages).header(ACCEPT_ENCODING, codecs);
+            if let Some(accept) = accept {
+                request = request.header(ACCEPT, accept);
+            }
+            may_be_rebound(&request.body(()).unwrap())
+        };
+        assert!(!is_page(Some("*/*"), "*", "gzip,br"), "Deno");
+        assert!(!is_page(Some("application/json"), "en-US,*", "zstd, gzip, deflate"), "Qt 6");
+        assert!(!is_page(None, "en-US,*", "gzip, deflate"), "Qt 5");
+        for codecs in ["gzip, deflate", "identity", "identity;q=1, *;q=0"] {
+            for accept in ["*/*", ""] {
+                assert!(is_page(Some(accept), "*", codecs) && is_page(Some(accept), "en-US,*", codecs), "{codecs}");
+            }
+        }
+        assert!(is_page(None, "en-US,en;q=0.9", "gzip, deflate"), "a WebSocket of Chromium");
     }
 }
