@@ -37,6 +37,7 @@
 #   0.8.0/attributes   attributes   the first whose backups keep owners and hard links
 #   0.8.0/closed       closed   the first whose backups are closed, date their last run, and name vanished files
 #   0.8.0/insync       insync   the first whose dump marks all lines but the last; only dump.jsonl
+#   0.9.0/values       values   the first that stores the lifetime of a DHT value
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)

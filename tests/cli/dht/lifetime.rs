@@ -71,6 +71,71 @@ fn replaced_value_stays_replaced_if_its_successor_expires_first() {
     assert_eq!(run(configure(dht_get(), node.addr, home.path(), &["x"])).expect(0).stdout.trim(), "new");
 }
 
+const YEAR: i64 = 365 * 86_400;
+
+/// The files of a stopped node that has the value `x`.
+struct Stored {
+    home: tempfile::TempDir,
+}
+
+impl Stored {
+    fn with_lifetime(lifetime: &str) -> Self {
+        let stored = Self { home: tempfile::tempdir().unwrap() };
+        let mut node = stored.start(&["--lifetime", lifetime]);
+        run(configure(dht_put(), node.addr, stored.home.path(), &["x", "1"])).expect(0);
+        node.stop();
+        stored
+    }
+
+    fn start(&self, flags: &[&str]) -> Server {
+        let mut command = node_command(flags);
+        command.arg("--state").arg(self.home.path().join("state"));
+        Server::start(command)
+    }
+
+    /// Runs the node for one `dht-get`, and checks that tool's exit code.
+    #[track_caller]
+    fn expect_get(&self, code: i32) {
+        let mut node = self.start(&[]);
+        run(configure(dht_get(), node.addr, self.home.path(), &["x"])).expect(code);
+        node.stop();
+    }
+
+    /// Has the effect of moving the system's clock forward by `seconds`.
+    fn advance_clock(&self, seconds: i64) {
+        let file = self.home.path().join("state.values");
+        let mut text = String::new();
+        for line in fs::read_to_string(&file).unwrap().lines() {
+            let mut line: Value = serde_json::from_str(line).unwrap();
+            line["expires"] = (line["expires"].as_i64().unwrap() - seconds).into();
+            text += &format!("{line}\n");
+        }
+        fs::write(file, text).unwrap();
+    }
+}
+
+#[test]
+fn value_from_a_clock_that_was_ahead_ends_with_its_lifetime_despite_restarts() {
+    let stored = Stored::with_lifetime("10h");
+    stored.advance_clock(-YEAR);
+    stored.expect_get(0);
+    stored.advance_clock(6 * 3600);
+    stored.expect_get(0);
+    stored.advance_clock(6 * 3600);
+    stored.expect_get(1);
+}
+
+#[test]
+fn value_survives_one_start_with_a_clock_that_is_behind() {
+    let stored = Stored::with_lifetime("10h");
+    stored.advance_clock(-YEAR);
+    stored.expect_get(0);
+    stored.advance_clock(YEAR + 6 * 3600);
+    stored.expect_get(0);
+    stored.advance_clock(6 * 3600);
+    stored.expect_get(1);
+}
+
 #[test]
 fn lone_keeper_renews_within_a_short_lifetime() {
     let network = Network::start(1);

@@ -32,6 +32,7 @@ fn dht_node_serves_stored_and_kept_values() {
     assert_dht_values_open("dht-node", "dht-node");
     assert_dht_values_open("0.2.0/values", "0.2.0/state");
     assert_dht_values_open("0.3.0/values", "0.3.0/state");
+    assert_dht_values_open("0.9.0/values", "0.3.0/state");
 }
 
 fn assert_dht_values_open(stored: &str, kept: &str) {

@@ -1,9 +1,13 @@
 //! Saves the items that a node stores to a file, so that they survive a restart.
 //!
-//! The file has one line per write: the JSON of [`record::line`] plus the fields `from` and `expires` (Unix time). A later line replaces an
-//! earlier line for the same item. The node appends a line before it acknowledges the write, but does not sync the file, because other
-//! nodes have copies.
+//! The file has one line per write: the JSON of [`record::line`] plus the fields `from`, `expires` (Unix time) and `ttl` (the seconds
+//! that remained when the line was written). A later line replaces an earlier line for the same item. The node appends a line before it
+//! acknowledges the write, but does not sync the file, because other nodes have copies.
+//!
+//! If more than `ttl` remains at a start, the clock was ahead at the write, or is behind now. The item then gets its `ttl` once more, and a
+//! new line by the current clock, so that a restart does not renew it again. The old line stays, in case it was the right one.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::net::SocketAddr;
@@ -56,6 +60,23 @@ pub(super) struct ValuesFile {
 struct Origin {
     from: SocketAddr,
     expires: u64,
+    /// Lines from before 0.9.0 lack it.
+    ttl: Option<u64>,
+}
+
+/// A verified line.
+struct Saved {
+    /// Its `expires` holds the lifetime that remains, which may be zero.
+    stored: StoredItem,
+    /// True if the line was written at a later time than the clock shows.
+    is_from_future: bool,
+}
+
+/// One moment on the system's clock and on the node's.
+#[derive(Clone, Copy)]
+struct Moment {
+    unix: Duration,
+    node: Duration,
 }
 
 impl ValuesFile {
@@ -68,29 +89,44 @@ impl ValuesFile {
         let file = file.map_err(failed)?;
         let mut reader = LineReader::new(BufReader::new(&file).take(u64::MAX), MAX_LINE_BYTES); // `take` counts the bytes
         let (mut end, mut lines, mut damaged, mut unrestored, now) = (0, 0, 0, 0, unix_time());
-        let (mut longest, mut live) = (Duration::ZERO, std::collections::BTreeSet::new());
+        let (mut longest, mut live, mut from_future) = (Duration::ZERO, BTreeSet::new(), BTreeMap::new());
         while let Some(line) = reader.next() {
-            let stored = match line.map_err(failed)? {
+            let saved = match line.map_err(failed)? {
                 Line::Whole(line) => {
                     end = u64::MAX - reader.get_mut().limit();
-                    parse(&line, now).map(|stored| {
-                        longest = longest.max(stored.expires.since_epoch());
-                        StoredItem {
-                            expires: stored.expires.min(Time::ZERO + lifetime.unwrap_or(MAX_LIFETIME)),
-                            ..stored
-                        }
-                    })
+                    parse(&line, now)
                 }
                 Line::TooLong(_) => None,
                 Line::Unterminated(_) => break,
             };
             lines += 1;
-            damaged += usize::from(stored.is_none());
-            // An expired version still replaces an older one with a longer lifetime.
-            if let Some(one) = stored.filter(|one| one.expires > Time::ZERO || live.contains(&one.item.target())) {
-                live.insert(one.item.target());
-                unrestored += usize::from(!node.restore(&one));
+            let Some(Saved { mut stored, is_from_future }) = saved else {
+                damaged += 1;
+                continue;
+            };
+            longest = longest.max(stored.expires.since_epoch());
+            stored.expires = stored.expires.min(Time::ZERO + lifetime.unwrap_or(MAX_LIFETIME));
+            let key = (stored.from.family(), stored.item.target());
+            if is_from_future {
+                from_future.insert(key, stored);
+                continue;
             }
+            from_future.remove(&key);
+            // An expired version still replaces an older one with a longer lifetime.
+            if stored.expires > Time::ZERO || live.contains(&stored.item.target()) {
+                live.insert(stored.item.target());
+                unrestored += usize::from(!node.restore(&stored));
+            }
+        }
+        let writes = node.counts().writes; // the first append saves the items that follow
+        for stored in from_future.values() {
+            unrestored += usize::from(!node.restore(stored));
+        }
+        if !from_future.is_empty() {
+            tracing::warn!(
+                "{} has values that were stored at a later time than the clock shows: their lifetimes start again",
+                path.display()
+            );
         }
         let own = lifetime.unwrap_or(LIFETIME);
         if longest > own + CLOCK_SLACK {
@@ -111,7 +147,7 @@ impl ValuesFile {
             );
         }
         file.set_len(end).map_err(failed)?; // remove a partial last line that a crash may have left
-        Ok(Self { path, file, bytes: end, lines, writes: node.counts().writes, epoch: Instant::now(), retry_at: None })
+        Ok(Self { path, file, bytes: end, lines, writes, epoch: Instant::now(), retry_at: None })
     }
 
     /// Keeps the file up to date until `stop` is cancelled, and then syncs it to the disk.
@@ -144,9 +180,9 @@ impl ValuesFile {
         if self.writes == node.counts().writes || self.retry_at.is_some_and(|at| Instant::now() < at) {
             return;
         }
-        let (mut text, mut lines, epoch) = (String::new(), 0, self.unix_epoch());
+        let (mut text, mut lines, now) = (String::new(), 0, self.now());
         for stored in node.items_since(self.writes) {
-            text += &line(stored, epoch);
+            text += &line(stored, now);
             lines += 1;
         }
         if let Err(error) = self.file.write_all_at(text.as_bytes(), self.bytes) {
@@ -163,9 +199,8 @@ impl ValuesFile {
         (self.lines, self.writes, self.retry_at) = (self.lines + lines, node.counts().writes, None);
     }
 
-    /// Returns the Unix time that corresponds to time zero of the node's clock.
-    fn unix_epoch(&self) -> Duration {
-        unix_time().saturating_sub(self.epoch.elapsed())
+    fn now(&self) -> Moment {
+        Moment { unix: unix_time(), node: self.epoch.elapsed() }
     }
 
     fn warn(&self, error: &io::Error) {
@@ -194,7 +229,7 @@ impl Shared {
                 is_due.then(|| (node.items_since(0).cloned().collect::<Vec<_>>(), node.counts().writes))
             });
             let Ok((items, writes)) = snapshot.await else { return };
-            let (lines, epoch, file) = (items.len(), self.lock().unix_epoch(), self.clone());
+            let (lines, now, file) = (items.len(), self.lock().now(), self.clone());
             let replace = move |next: AtomicFile, node: &Kademlia| {
                 let mut old = file.lock();
                 let (path, bytes, new) = (old.path.clone(), next.file().metadata()?.len(), next.file().try_clone()?);
@@ -207,7 +242,7 @@ impl Shared {
                 *old = new;
                 Ok(())
             };
-            let result = match write_in_background(path.clone(), items, epoch).await {
+            let result = match write_in_background(path.clone(), items, now).await {
                 Ok(new) => node.inspect(move |node| replace(new, node)).await.unwrap_or(Ok(())),
                 Err(error) => Err(error),
             };
@@ -220,10 +255,10 @@ impl Shared {
 }
 
 /// Writes `items` to a new file and syncs it. Runs on another thread, so that the node continues to respond.
-async fn write_in_background(path: PathBuf, items: Vec<StoredItem>, epoch: Duration) -> io::Result<AtomicFile> {
+async fn write_in_background(path: PathBuf, items: Vec<StoredItem>, now: Moment) -> io::Result<AtomicFile> {
     let write = move || {
         let mut file = BufWriter::new(AtomicFile::in_own_directory(&path, 0o600)?);
-        items.iter().try_for_each(|stored| file.write_all(line(stored, epoch).as_bytes()))?;
+        items.iter().try_for_each(|stored| file.write_all(line(stored, now).as_bytes()))?;
         let file = file.into_inner()?;
         file.file().sync_all().map(|()| file)
     };
@@ -232,18 +267,20 @@ async fn write_in_background(path: PathBuf, items: Vec<StoredItem>, epoch: Durat
     result.await.map_err(io::Error::other)?
 }
 
-fn line(stored: &StoredItem, epoch: Duration) -> String {
-    let (item, expires) = (record::line(&stored.item), (epoch + stored.expires.since_epoch()).as_secs());
-    format!("{},\"from\":\"{}\",\"expires\":{expires}}}\n", item.trim_end_matches('}'), stored.from)
+fn line(stored: &StoredItem, now: Moment) -> String {
+    let left = stored.expires.since_epoch().saturating_sub(now.node);
+    // The rounding keeps a line that was just written from looking like one from the future.
+    let (expires, ttl) = ((now.unix + left).as_secs(), left.as_secs() + 1);
+    let item = record::line(&stored.item);
+    format!("{},\"from\":\"{}\",\"expires\":{expires},\"ttl\":{ttl}}}\n", item.trim_end_matches('}'), stored.from)
 }
 
-/// Parses and verifies a line. The result's `expires` field holds the lifetime that remains at the time `now`, which may be zero.
-fn parse(line: &[u8], now: Duration) -> Option<StoredItem> {
-    let Origin { from, expires } = serde_json::from_slice(line).ok()?;
-    let left = Duration::from_secs(expires).saturating_sub(now).min(MAX_LIFETIME);
-    Some(StoredItem {
-        item: record::item(str::from_utf8(line).ok()?).ok()?,
-        from: from.into(),
-        expires: Time::ZERO + left,
-    })
+/// Parses and verifies a line at the Unix time `now`.
+fn parse(line: &[u8], now: Duration) -> Option<Saved> {
+    let Origin { from, expires, ttl } = serde_json::from_slice(line).ok()?;
+    let item = record::item(str::from_utf8(line).ok()?).ok()?;
+    let by_clock = Duration::from_secs(expires).saturating_sub(now);
+    let ttl = ttl.map_or(Duration::MAX, Duration::from_secs);
+    let expires = Time::ZERO + by_clock.min(ttl).min(MAX_LIFETIME);
+    Some(Saved { stored: StoredItem { item, from: from.into(), expires }, is_from_future: by_clock > ttl })
 }
