@@ -3,6 +3,7 @@
 use std::fs::{File, Metadata};
 use std::io::{self, Read, Seek};
 use std::os::fd::AsFd;
+use std::os::unix::fs::FileExt;
 
 use bytes::{Bytes, BytesMut};
 use netbelt_base::line_reader::{Line, LineReader};
@@ -10,6 +11,7 @@ use netbelt_base::stdio;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 
+use super::half_close::MAX_FIRST_LINE;
 use netbelt_base::threads;
 use netbelt_wire::defaults::ECHO_READ;
 use netbelt_wire::frame::Framing;
@@ -27,6 +29,8 @@ const MAX_DIRECT_BYTES: u64 = 4 << 20;
 pub(crate) struct Head {
     file: File,
     left: u64,
+    /// A copy of the first bytes.
+    pub(crate) start: Vec<u8>,
     _holds_thread: oneshot::Sender<()>,
 }
 
@@ -34,8 +38,11 @@ impl Head {
     fn of_stdin(holds_thread: oneshot::Sender<()>) -> Option<Self> {
         let mut file = File::from(io::stdin().as_fd().try_clone_to_owned().ok()?);
         let size = file.metadata().ok().filter(Metadata::is_file)?.len();
-        let left = size.checked_sub(file.stream_position().ok()? + COPIED_TAIL)?;
-        Some(Self { file, left, _holds_thread: holds_thread })
+        let position = file.stream_position().ok()?;
+        let left = size.checked_sub(position + COPIED_TAIL)?;
+        let mut start = vec![0; MAX_FIRST_LINE];
+        file.read_exact_at(&mut start, position).ok()?;
+        Some(Self { file, left, start, _holds_thread: holds_thread })
     }
 
     /// Returns the number of bytes that were sent, or 0 at the end. Cancel safe.

@@ -4,11 +4,11 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use super::{assert_echoes, dial, echo, random_bytes, read_bytes, reset, serving};
+use super::{assert_echoes, dial, echo, random_bytes, read_bytes, read_until_closed, reset, serving};
 use crate::common::{Process, Server, WAIT_TIMEOUT, eventually, run_with, tcp_echo};
 
 /// Starts `send`, and returns it with its stdin and the server's end of its connection.
-fn sending(arguments: &str) -> (Process, impl Write + use<>, TcpStream) {
+pub(super) fn sending(arguments: &str) -> (Process, impl Write + use<>, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let mut command = tcp_echo();
     command.args(["send", &listener.local_addr().unwrap().to_string()]).args(arguments.split_whitespace());
@@ -21,7 +21,7 @@ fn sending(arguments: &str) -> (Process, impl Write + use<>, TcpStream) {
 }
 
 #[track_caller]
-fn assert_silent(stream: &TcpStream) {
+pub(super) fn assert_silent(stream: &TcpStream) {
     let before = stream.read_timeout().unwrap();
     stream.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
     assert_eq!(stream.peek(&mut [0]).map_err(|error| error.kind()), Err(ErrorKind::WouldBlock));
@@ -154,7 +154,7 @@ fn timeout_in_long_reply_is_reported_in_echo_mode() {
 fn long_reply_to_text_gets_no_newlines_between_reads() {
     let (mut client, _stdin, mut server) = sending("x --timeout 1h");
     let reply = "a".repeat(500_000);
-    read_bytes(&server, 1);
+    read_until_closed(&server).unwrap();
     server.write_all(reply.as_bytes()).unwrap();
     drop(server);
     assert_eq!(client.wait_for_exit().code(), Some(0));

@@ -13,6 +13,7 @@ use crate::common::{Process, ProcessResult, Server, WAIT_TIMEOUT, run, system, t
 mod bench;
 mod cut_replies;
 mod faults;
+mod half_close;
 mod hostile;
 mod own_limits;
 mod probe;

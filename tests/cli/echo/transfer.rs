@@ -264,9 +264,10 @@ fn blocked_output_does_not_make_upload_idle() {
 }
 
 #[test]
-fn missing_reply_to_stdin_gets_hint_only_for_http() {
+fn missing_reply_to_stdin_fails_only_for_http() {
     let sink = serving(&["--discard"]);
-    upload(&sink, b"GET / HTTP/1.0\r\n\r\n").expect(0).expect_stderr(&["pass --keep-open"]);
+    let request = run_with(send(sink.addr, &["--timeout", "300ms"]), "GET / HTTP/1.0\r\n\r\n");
+    request.expect(124).expect_stderr(&["300ms"]);
     assert_eq!(upload(&sink, b"a file\n").expect(0).stderr, "");
 }
 

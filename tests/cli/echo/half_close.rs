@@ -1,0 +1,93 @@
+//! Tests when `send` half-closes. A busy machine can only delay that, so the tests check lower bounds.
+#![expect(clippy::disallowed_methods, reason = "the tests are about time")]
+
+use std::io::{self, Read, Write};
+use std::net::TcpListener;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use super::cut_replies::{assert_silent, sending};
+use super::{read_bytes, read_until_closed, serving};
+use crate::common::{Process, inside, run_with, tcp_echo, throughout};
+
+const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nHost: a\r\n\r\n";
+const SHORT_SILENCE: Duration = Duration::from_millis(100);
+const LONG_SILENCE: Duration = Duration::from_secs(1);
+
+#[test]
+fn server_that_waits_for_the_end_gets_it_after_a_silence() {
+    for (input, silence) in [("b\na\n", SHORT_SILENCE), ("", LONG_SILENCE)] {
+        let (mut client, mut stdin, mut server) = sending("--no-echo --timeout 1h");
+        stdin.write_all(input.as_bytes()).unwrap();
+        let ended = Instant::now();
+        drop(stdin);
+        assert_eq!(read_until_closed(&server).unwrap(), input.as_bytes());
+        assert!(ended.elapsed() >= silence, "{input}");
+        server.write_all(b"a\nb\n").unwrap();
+        drop(server);
+        assert_eq!(client.wait_for_exit().code(), Some(0));
+        assert_eq!((&*client.out.text(), &*client.err.text()), ("a\nb\n", ""));
+    }
+}
+
+#[test]
+fn http_request_stays_open_until_its_reply_has_begun_and_paused() {
+    let (mut client, mut stdin, mut server) = sending("--no-echo --timeout 1h");
+    for part in [&REQUEST[..8], &REQUEST[8..]] {
+        stdin.write_all(part).unwrap();
+        read_bytes(&server, part.len());
+    }
+    drop(stdin);
+    throughout(LONG_SILENCE + SHORT_SILENCE, || assert_silent(&server));
+    let began = Instant::now();
+    server.write_all(b"HTTP/1.1 200 OK\r\n\r\n").unwrap();
+    std::thread::sleep(2 * SHORT_SILENCE);
+    let continued = Instant::now();
+    server.write_all(b"body\n").unwrap();
+    let was_in_time = began.elapsed() < LONG_SILENCE;
+    assert_eq!(read_until_closed(&server).unwrap(), b"");
+    assert!(if was_in_time { continued } else { began }.elapsed() >= LONG_SILENCE);
+    drop(server);
+    assert_eq!(client.wait_for_exit().code(), Some(0));
+    assert_eq!((&*client.out.text(), &*client.err.text()), ("HTTP/1.1 200 OK\r\n\r\nbody\n", ""));
+}
+
+#[test]
+fn http_request_in_a_large_file_stays_open() {
+    const SIZE: u64 = 65 << 20;
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    file.write_all(REQUEST).unwrap();
+    file.as_file().set_len(SIZE).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = listener.local_addr().unwrap().to_string();
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"exec "$@" <"$0""#]).arg(file.path());
+    let _client = Process::start(inside(shell, tcp_echo().args(["send", &addr, "--no-echo", "--timeout", "1h"])));
+    let (server, _) = listener.accept().unwrap();
+    assert_eq!(io::copy(&mut (&server).take(SIZE), &mut io::sink()).unwrap(), SIZE);
+    throughout(3 * SHORT_SILENCE, || assert_silent(&server));
+}
+
+/// Only a half-close after a silence causes the hint about a long reply without a last newline.
+#[test]
+fn exact_echo_is_half_closed_without_a_silence() {
+    for (arguments, unfinished_line) in [("", ""), ("--frame lines", "last")] {
+        let (mut client, mut stdin, mut server) = sending(&format!("{arguments} --timeout 1h"));
+        // An HTTP request lets the server take any time for its echo.
+        stdin.write_all(&[REQUEST, unfinished_line.as_bytes()].concat()).unwrap();
+        drop(stdin);
+        server.write_all(&read_bytes(&server, REQUEST.len())).unwrap();
+        assert_eq!(read_until_closed(&server).unwrap(), unfinished_line.as_bytes());
+        server.write_all(&[b'a'; 40_000]).unwrap();
+        drop(server);
+        assert_eq!((client.wait_for_exit().code(), &*client.err.text()), (Some(0), ""), "{arguments}");
+    }
+}
+
+#[test]
+fn half_close_precedes_a_short_timeout() {
+    let sink = serving(&["--discard"]);
+    let mut command = tcp_echo();
+    command.args(["send", &sink.addr.to_string(), "--no-echo", "--timeout", "800ms", "--json"]);
+    assert_eq!(run_with(command, "").expect(0).json()["timed_out"], false);
+}
