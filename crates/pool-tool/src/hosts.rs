@@ -13,6 +13,7 @@ use super::console::Console;
 use netbelt_base::text;
 use netbelt_cli::escape::harmless;
 use netbelt_cli::{Failure, Kind, OrFail};
+use netbelt_pool::cure::{Curable, Cure};
 use netbelt_pool::family::MARKS;
 use netbelt_pool::remote::agent;
 use netbelt_pool::remote::hosts::{HostOptions, Login};
@@ -101,13 +102,17 @@ fn merge_repeated(logins: Vec<Login>) -> Vec<Login> {
     merged
 }
 
+fn lacks_agent(error: &Error, remedy: &str) -> Failure {
+    Failure::of(Kind::Peer, Curable::new(format!("{error}: {remedy}"), &[Cure::new("to copy this one", &["--bring"])]))
+}
+
 pub(super) fn host_failure(error: Error) -> Failure {
     let (kind, remedy) = match error {
         Error::NoSsh => return Failure::local("-S requires the command ssh: install the OpenSSH client"),
         Error::Start(_) => (Kind::Local, ""),
         Error::Unreachable { .. } => (Kind::Unreachable, ""),
-        Error::NoAgent { .. } => (Kind::Peer, ": install it there, or add --bring or --remote-path"),
-        Error::Version { .. } => (Kind::Peer, ": add --bring"),
+        Error::NoAgent { .. } => return lacks_agent(&error, "install it there, or add --bring or --remote-path"),
+        Error::Version { .. } => return lacks_agent(&error, "add --bring"),
         Error::Failed { is_copy: true, .. } => {
             (Kind::Peer, " (its C library may be too old: install worker-pool there)")
         }

@@ -1,5 +1,7 @@
 //! Tips for the options of `xargs` and GNU parallel that `worker-pool` does not have.
 
+use super::advice::with_option_replaced;
+
 /// Options of GNU parallel 20221122 that have no tip of their own, without their leading and inner hyphens.
 const OTHERS: &str = "D debug sql sqlmaster sqlworker sqlandworker silent nokeeporder nok latestline ll tmux tmuxpane parens plus \
     extensionreplace er basenamereplace bnr dirnamereplace dnr basenameextensionreplace bner seqreplace slotreplace sshdelay load noswap \
@@ -11,12 +13,21 @@ const OTHERS: &str = "D debug sql sqlmaster sqlworker sqlandworker silent nokeep
     roundrobin round regexp regex removerecsep rrs blocktimeout bt cat fifo tee shard bin groupby hgrp hostgroup \
     hostgroups embed filter citation bibtex nn nonotice shellcompletion";
 
-pub(super) fn tip(option: &str) -> &'static str {
-    match option.replace('-', "").as_str() {
-        "l" => "this option is not supported: use -n N to pass up to N lines to each command",
-        "xargs" => "this option is not supported: use -m",
-        "quote" => "this option is not supported: use -q",
-        "o" | "opentty" => "this option is not supported: use --tty to give the terminal to the jobs",
+pub(super) fn tip(option: &str) -> String {
+    let name = option.replace('-', "");
+    let ours = match name.as_str() {
+        "xargs" => "-m",
+        "quote" => "-q",
+        "o" | "opentty" => "--tty",
+        other => return other_tip(other).to_owned(),
+    };
+    let example = with_option_replaced(option, ours).map(|line| format!(", as in {line}")).unwrap_or_default();
+    format!("this option is not supported: use {ours}{example}")
+}
+
+fn other_tip(name: &str) -> &'static str {
+    match name {
+        "l" => "this option is not supported: use -L N to pass up to N lines to each command",
         "transfer" | "transferfile" | "transferfiles" | "tf" | "trc" | "return" | "basefile" | "bf" => {
             "this option is not supported: use --workdir with a directory that the hosts share"
         }
@@ -27,7 +38,7 @@ pub(super) fn tip(option: &str) -> &'static str {
         "files" | "outputasfiles" => "this option is not supported: use --results DIR",
         "retryfailed" => "this option is not supported: repeat the command line with --resume-failed",
         "shuf" => "this option is not supported: pipe the jobs through shuf",
-        "skipfirstline" => "this option is not supported: use --header",
+        "skipfirstline" => "this option is not supported: pipe the input through tail -n +2",
         "processslotvar" => "this option is not supported: use $PARALLEL_JOBSLOT or {%}",
         name if OTHERS.split(' ').any(|other| other == name) => "this option of GNU parallel is not supported",
         _ => "options of the command follow its name: worker-pool [OPTIONS] CMD [ARG]...",

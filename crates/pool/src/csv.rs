@@ -4,6 +4,8 @@ use std::mem;
 
 use csv_core::{ReadFieldResult, Terminator};
 
+use super::cure::{Curable, Cure};
+
 pub(super) struct Csv {
     reader: csv_core::Reader,
     delimiter: u8,
@@ -86,15 +88,21 @@ pub(super) fn declared_delimiter(line: &[u8]) -> Option<u8> {
 }
 
 /// Fails if `line` seems to have another delimiter than the comma. Returns true if the line has no delimiter, so that doubt remains.
-pub(super) fn check_commas(line: &[u8]) -> Result<bool, String> {
+pub(super) fn check_commas(line: &[u8], number: usize) -> Result<bool, Curable> {
     let text: Vec<_> = unquoted(line).collect();
     let count = |wanted: u8| memchr::memchr_iter(wanted, &text).count();
     let is_decimal = |three: &&[u8]| three[1] == b',' && three[0].is_ascii_digit() && three[2].is_ascii_digit();
     let is_in_sentence = |pair: &&[u8]| *pair == b", ";
     let doubtful = text.windows(3).filter(is_decimal).count() + text.windows(2).filter(is_in_sentence).count();
-    for (other, name, option) in [(b';', "semicolons", "';'"), (b'\t', "tabs", r"'\t'")] {
+    for (other, name, option, cure) in [
+        (b';', "semicolons", "';'", Cure::new("for semicolons", &["--colsep", ";"])),
+        (b'\t', "tabs", r"'\t'", Cure::new("for tabs", &["--colsep", r"\t"])),
+    ] {
         if count(other) > 0 && count(b',') == doubtful {
-            return Err(format!("seems to be separated by {name} (add --colsep {option}, or --colsep , for commas)"));
+            let why = format!(
+                "line {number} seems to be separated by {name} (add --colsep {option}, or --colsep , for commas)"
+            );
+            return Err(Curable::new(why, &[cure, Cure::new("for commas", &["--colsep", ","])]));
         }
     }
     Ok(count(b',') == 0)

@@ -11,6 +11,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::cure::{Curable, Cure};
 use super::lines::Line;
 pub use super::list::Input;
 use super::list::{Dialect, Row, Rows};
@@ -158,6 +159,7 @@ impl Inputs {
             warnings.extend(rows.warnings.iter().map(|warning| format!("{source}: {warning}")));
             if let Some(line) = table.gap.filter(|_| is_paired) {
                 let why = format!("line {line} is blank, which would shift the pairs (remove it, or use --keep-blank)");
+                let why = Curable::new(why, &[Cure::new("for an empty value", &["--keep-blank"])]);
                 return Err(failed(io::Error::new(io::ErrorKind::InvalidData, why)));
             }
             match others.last_mut().filter(|_| is_linked) {

@@ -60,6 +60,8 @@ pub mod blocks;
 pub mod capture;
 mod csv;
 #[doc(hidden)]
+pub mod cure;
+#[doc(hidden)]
 pub mod exit;
 #[doc(hidden)]
 pub mod family;

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufReader, Read};
 
+use super::cure::{Curable, Cure};
 use netbelt_base::line_reader::{self, LineReader};
 use netbelt_base::text;
 use netbelt_wire::defaults::MAX_JOB_BYTES;
@@ -38,7 +39,10 @@ pub(super) fn of(from: impl Read + Send + 'static, terminator: u8) -> Lines {
 
 fn with_remedy(error: io::Error) -> io::Error {
     match error.get_ref().and_then(|cause| cause.downcast_ref()) {
-        Some(text::Error::Nul) => io::Error::new(error.kind(), format!("{error} (use -0 if the jobs end with NUL)")),
+        Some(text::Error::Nul) => {
+            let why = format!("{error} (use -0 if the jobs end with NUL)");
+            io::Error::new(error.kind(), Curable::new(why, &[Cure::NULL]))
+        }
         Some(_) | None => error,
     }
 }

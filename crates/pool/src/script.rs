@@ -259,13 +259,12 @@ impl Writer<'_> {
         }
         let job = self.filling.job;
         let original = nth.map_or(&[][..], |nth| part.of(&job[nth]));
-        let mut value = original.to_vec();
-        if self.style.has_variables() {
+        let value = if self.style.has_variables() {
             let arithmetic = (usage.context == Context::Arithmetic).then_some(&Guard::Number);
-            for guard in arithmetic.into_iter().chain(&usage.guards) {
-                value = guard.apply(value)?;
-            }
-        }
+            self.filling.guarded(original, arithmetic.into_iter().chain(&usage.guards))?
+        } else {
+            original.to_vec()
+        };
         let number = match nth {
             Some(nth) if part == Part::Whole => nth + 1,
             Some(_) | None => {

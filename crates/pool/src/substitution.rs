@@ -3,7 +3,7 @@
 use super::parts::Part;
 use super::placeholders::Piece;
 use super::refusal::Refusal;
-use super::shell::PLACEHOLDER;
+use super::shell::{Guard, PLACEHOLDER};
 
 /// Returns the index of the value for `{number}` in a job with `values` values.
 pub(super) fn index(number: isize, values: usize) -> Option<usize> {
@@ -18,11 +18,29 @@ pub(super) struct Substitution<'a> {
     pub(super) worker: &'a [u8],
     /// True if a word vanishes that is only a placeholder without a value.
     pub(super) drops_missing: bool,
+    /// True if a value may be read as code.
+    pub(super) allows_code: bool,
 }
 
 impl Substitution<'_> {
     pub(super) fn index(&self, number: isize) -> Option<usize> {
         index(number, self.job.len())
+    }
+
+    /// Returns `value` as the code behind `guards` needs it.
+    pub(super) fn guarded<'g>(
+        &self,
+        value: &[u8],
+        guards: impl IntoIterator<Item = &'g Guard>,
+    ) -> Result<Vec<u8>, Refusal> {
+        let mut value = value.to_vec();
+        for guard in guards {
+            match guard.apply(&value) {
+                Err(refusal) if self.allows_code && refusal.is_code() => {}
+                guarded => value = guarded?,
+            }
+        }
+        Ok(value)
     }
 
     /// Returns the text of `piece`. `each` is the value for `{}`.

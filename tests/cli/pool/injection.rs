@@ -232,3 +232,76 @@ fn interpreter_gets_only_a_plain_value_in_its_code() {
     assert_eq!(run_pool(r#"a@b "\t"#, &remedy).expect(0).stdout, "a@b \"\\t\n");
     assert_eq!(run_pool(r#"BEGIN { print "a b" }"#, &["awk"]).expect(0).stdout, "a b\n");
 }
+
+#[test]
+fn value_is_text_in_each_spelling_of_a_shell() {
+    // su and sg need a password or root, so these programs only pass the script on.
+    let programs = program_dir();
+    let last_argument = "#!/bin/sh\nfor s do :; done; s=${s#--*=}; exec sh -c \"${s#-lc}\"\n";
+    for name in ["su", "sg", "flock", "rbash"] {
+        write_script(&programs.path().join(name), last_argument);
+    }
+    let path = format!("{}:{}", programs.path().display(), std::env::var("PATH").unwrap());
+    let job = r#"$(touch ran) "a'  \"#;
+    for runner in [
+        "rbash -c ",
+        "flock lock -c ",
+        "flock --wait 5 lock --command ",
+        "su root --command ",
+        "su root --command=",
+        "su root --session-command=",
+        "su root -lc",
+        "sg root ",
+        "sg - root -c ",
+    ] {
+        let go = |script: &str| {
+            let mut command = pool(&["--"]);
+            command.args(format!("{runner}\0").split(' ').map(|word| word.replace('\0', script)));
+            command.env("PATH", &path).current_dir(programs.path());
+            run_with(command, job)
+        };
+        for script in [r#"printf %s "{}""#, "A=1 printf %s '{}'", r#"sh -c 'printf %s "{}"'"#] {
+            assert_eq!(go(script).expect(0).stdout, job, "{runner}{script}");
+        }
+        go("printf %s {}").expect(1).expect_stderr(&["would read the value as code"]);
+        assert!(!programs.path().join("ran").exists(), "{runner}");
+    }
+}
+
+#[test]
+fn fish_gets_only_a_plain_value_in_its_code() {
+    for words in [&["fish", "-c", r#"echo "{}""#][..], &["fish --command='echo {}'"]] {
+        let go = |job| run_pool("", &[&["--dry-run"], words, &[":::", job]].concat());
+        go("dir/a.txt").expect(0);
+        go(r"a\").expect(6).expect_stderr(&["$argv[1]"]);
+    }
+}
+
+#[test]
+fn replacement_of_sed_takes_any_value_that_stays_text() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("f"), "IMAGE\n").unwrap();
+    let values = "nginx:1.25\nhub.example/a@sha256:0\n$(touch ran); 'a' \"b\" *\n";
+    for words in [&["sed", "s|IMAGE|{}|", "f"][..], &["sed -e 's|IMAGE|{}|g' f"], &["sh -c \"sed 's|IMAGE|{}|' f\""]] {
+        let go = |jobs| run_pool_in(dir.path(), jobs, &[&["-k"], words].concat());
+        assert_eq!(go(values).expect(0).stdout, values);
+        assert_eq!(go("a|w ran\na&b\na\\b\n").expect(1).expect_stderr(&["0 of 3 jobs"]).stdout, "");
+    }
+    for (script, job) in [("s/IMAGE/{}/", "a/w./ran"), ("s/{}/ran/", "I/a/w."), ("/{}/p", "I/w.")] {
+        run_pool_in(dir.path(), job, &["sed", script, "f"]).expect(1).expect_stderr(&["/ as its delimiter"]);
+    }
+    run_pool("a\nb\0", &["-0", "sed", "s|a|{}|"]).expect(1).expect_stderr(&["as code"]);
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+}
+
+#[test]
+fn allow_code_lifts_only_the_checks_of_code() {
+    let go = |job: &str, words: &[&str]| run_pool("", &[&["--allow-code"], words, &[":::", job]].concat());
+    assert_eq!(go("a; echo b", &["sh", "-c", "echo {}"]).expect(0).stdout, "a\nb\n");
+    assert_eq!(go("a; echo b", &["eval echo {}"]).expect(0).stdout, "a\nb\n");
+    assert_eq!(go("&/g;s/x/y", &["echo x | sed 's/x/{}/'"]).expect(0).stdout, "y\n");
+    assert_eq!(go("$(echo a)", &["sh", "-c", r#"echo "{}""#]).expect(0).stdout, "$(echo a)\n");
+    go("", &["env", "echo", "build/{}"]).expect(6).expect_stderr(&["empty name"]);
+    go("a", &["echo $(({} + 1))"]).expect(1).expect_stderr(&["not a whole number"]);
+    go("a", &["echo", ">"]).expect(2).expect_stderr(&["shell syntax"]);
+}

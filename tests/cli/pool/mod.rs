@@ -30,6 +30,7 @@ mod results;
 mod shell;
 mod signals;
 pub(crate) mod terminal;
+mod tips;
 mod usage;
 mod workers;
 

@@ -29,7 +29,7 @@ fn command_line_of_a_release_keeps_its_result() {
         let stderr = without_warning(&result.stderr);
         let messages = || entry.iter().filter_map(|line| line.strip_prefix("! "));
         let has_messages = messages().all(|text| stderr.contains(text))
-            && stderr.lines().all(|line| messages().any(|text| line.contains(text)));
+            && stderr.lines().all(|line| line.starts_with("  ") || messages().any(|text| line.contains(text)));
         let has_result = result.stdout == stdout && result.code == Some(code);
         all += 1;
         wrong_results += usize::from(!has_result);

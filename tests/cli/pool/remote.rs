@@ -387,7 +387,7 @@ fn pool_can_copy_its_binary_to_remote_host() {
     let Some(farm) = Farm::start("") else { return };
     let echo = |options: &[&str]| farm.run(&[options, &["--joblog", "log", "--resume", "echo", ":::", "x"]].concat());
     fs::remove_file(farm.path("a/worker-pool")).unwrap();
-    echo(&["-S", "a,b"]).expect(5).expect_stderr(&["a has no worker-pool", "--bring"]);
+    echo(&["-S", "a,b"]).expect(5).expect_stderr(&["a has no worker-pool", "--resume --bring echo ::: x"]);
     for other in ["exit 2", r#"echo '{"event":"ready","version":"9.9","processors":1}'"#] {
         write_script(&farm.path("a/worker-pool"), &format!("#!/bin/sh\n{other}\n"));
         echo(&["-S", "a"]).expect(5).expect_stderr(&["worker-pool on a is", "--bring"]);

@@ -116,7 +116,7 @@ fn placeholder_that_the_shell_would_not_replace_is_rejected() {
         ("echo hi &", "an appended job"),
         ("echo hi &&", "an appended job"),
         ("echo hi |", "an appended job"),
-        ("awk '{print $1, \"{}\"}'", "awk -v"),
+        ("awk '{print $1, \"{}\"}'", "for bash: "),
         ("cat <<E\n$1\nE", "an appended job"),
     ] {
         run_pool("true", &["--shell", script]).expect(2).expect_stderr(&[cause]);

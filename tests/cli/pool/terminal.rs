@@ -199,6 +199,7 @@ fn job_is_killed_if_it_uses_terminal() {
         fs::write(dir.path().join("job"), format!("echo $$ >> pids{number}; {wants}\n")).unwrap();
         terminal.send_keys("echo asks | worker-pool -- sh job; echo code $?\n");
         terminal.wait_for("job 1 (asks): it tried to use the terminal");
+        terminal.wait_for("to allow it: worker-pool --tty -- sh job");
         terminal.wait_for("code 1");
         wait_until_all_exit(&pids(&dir.path().join(format!("pids{number}")), 1));
     }

@@ -71,7 +71,9 @@ fn help_has_examples_and_exit_codes() {
         assert!(help.stdout.contains("Examples:") && help.stdout.contains("Usage:"), "{}", help.stdout);
     }
     let help = run(pool(&["--help"])).stdout;
-    for expected in ["Exit codes:", "--keep-order", "--resume", "{%}", "{#}", "--first", "demo"] {
+    for expected in
+        ["Exit codes:", "--keep-order", "--resume", "{%}", "{#}", "--first", "demo", "--quote", "--allow-code"]
+    {
         assert!(help.contains(expected), "no {expected} in:\n{help}");
     }
 }
@@ -147,7 +149,7 @@ fn tagstring_precedes_each_line() {
 fn line_that_xargs_would_split_fails_its_job() {
     let go = |line: &str| run_pool("a b\nc\td\ne\n", &line.split(' ').collect::<Vec<_>>());
     for line in ["-n1 -P2 echo", "-L 1 --max-procs=2 echo", "-r -n2 echo"] {
-        assert_eq!(go(line).expect(1).expect_stderr(&["xargs would split", "--colsep", r"-d '\n'"]).stdout, "e\n");
+        assert_eq!(go(line).expect(1).expect_stderr(&["xargs would split", "for words: ", r"-d '\n'"]).stdout, "e\n");
     }
     for line in
         ["-n1 -j2 echo -P", "-P2 echo", "-n1 -P2 echo {}", "-n1 -P2 -0 echo", r"-n1 -P2 -d \n echo", "-n1 -P2 -I@ echo"]

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::capture::{self, Capture};
+use crate::cure::Cure;
 use crate::process::{self, End, Outcome};
 use crate::refusal::Refusal;
 use netbelt_wire::defaults::MAX_JOB_BYTES;
@@ -60,6 +61,17 @@ pub enum JobError {
     /// The message of a remote host that could not start the program.
     #[error("{0}")]
     RemoteStart(String),
+}
+
+impl JobError {
+    pub fn cures(&self) -> Vec<Cure> {
+        match self {
+            Self::Template(refusal) => refusal.cures(),
+            Self::Process(error) if error.needs_shell() => vec![Cure::BASH],
+            Self::Terminal => vec![Cure::new("to allow it", &["--tty"])],
+            _ => Vec::new(),
+        }
+    }
 }
 
 impl AttemptResult {

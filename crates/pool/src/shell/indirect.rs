@@ -3,8 +3,8 @@
 use super::programs::{Code, MAX_LEVELS, Reader, code, reader, scan_words, unwrapped};
 use super::scan::{Command, Context, PLACEHOLDER, Script, Word, is_assignment, until};
 
-/// Returns the placeholders whose values can become shell code in this way.
-pub(super) fn places(script: &Script) -> Vec<usize> {
+/// Returns the placeholders whose values can become shell code in this way. sed prints the values of `replacements`.
+pub(super) fn places(script: &Script, replacements: &[usize]) -> Vec<usize> {
     let mut places = Vec::new();
     let mut code_words = Vec::new();
     for (at, command) in script.commands.iter().enumerate() {
@@ -14,6 +14,11 @@ pub(super) fn places(script: &Script) -> Vec<usize> {
             if !prints_code_on_purpose(command) {
                 places.extend(command.words.iter().flat_map(|word| word.places.clone()));
             }
+        }
+        let mut own =
+            command.words.iter().flat_map(|word| &word.direct).filter(|at| replacements.contains(at)).peekable();
+        if own.peek().is_some() && (is_piped_to_shell(script, at) || is_saved_and_run(script, at)) {
+            places.extend(own);
         }
         let mut files: Vec<_> = command.sources.iter().filter(|_| reads_code).collect();
         code_words.extend(command.inputs.iter().filter(|_| reads_code));
@@ -38,7 +43,9 @@ pub(super) fn places(script: &Script) -> Vec<usize> {
     let words = script.commands.iter().flat_map(|command| command.assignments.iter().chain(&command.words));
     for word in words.filter(is_run).chain(code_words) {
         let substituted = word.places.clone().filter(|at| !word.direct.contains(at));
-        places.extend(substituted.filter(|at| script.places[*at].context == Context::Document));
+        places.extend(
+            substituted.filter(|at| script.places[*at].context == Context::Document || replacements.contains(at)),
+        );
     }
     places
 }

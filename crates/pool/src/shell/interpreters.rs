@@ -3,6 +3,9 @@
 use super::programs::unwrapped;
 use super::scan::{Script, Word};
 
+/// sed itself has no variables.
+pub(super) const INSTEAD_OF_SED: &str = r#"env NEW={} perl -pe 's/old/$ENV{"NEW"}/'"#;
+
 /// The command line of an interpreter. Each string lists the letters of short options.
 struct Interpreter {
     /// The value is code.
@@ -19,7 +22,6 @@ struct Interpreter {
 
 fn interpreter(name: &[u8]) -> Option<Interpreter> {
     let version = name.iter().rev().take_while(|byte| byte.is_ascii_digit() || **byte == b'.').count();
-    let perl = "env NEW={} perl -pe 's/old/$ENV{\"NEW\"}/'";
     // `awk -v` would interpret the backslashes of the value.
     let awk = r#"env name={} awk '{ print ENVIRON["name"] }'"#;
     let (code, valued, attached, runs_operand, example) = match &name[..name.len() - version] {
@@ -29,7 +31,9 @@ fn interpreter(name: &[u8]) -> Option<Interpreter> {
         b"node" | b"nodejs" => ("ep", "r", "", false, "node -e 'console.log(process.argv[1])' -- {}"),
         b"Rscript" => ("e", "", "", false, "Rscript -e 'print(commandArgs(TRUE)[1])' {}"),
         b"php" => ("r", "cd", "", false, "php -r 'echo $argv[1];' -- {}"),
-        b"sed" | b"gsed" => ("e", "fl", "i", true, perl),
+        // Unlike a POSIX shell, fish interprets backslashes in single quotes.
+        b"fish" => ("cC", "Ddfop", "", false, "fish -c 'echo $argv[1]' -- {}"),
+        b"sed" | b"gsed" => ("e", "fl", "i", true, INSTEAD_OF_SED),
         b"awk" | b"gawk" | b"mawk" | b"nawk" => ("e", "FWfilv", "", true, awk),
         b"jq" => ("", "Lf", "", true, "jq --arg name {} '.[$name]'"),
         _ => return None,
@@ -44,6 +48,7 @@ pub(super) struct Code<'a> {
     /// The script or the module.
     pub(super) file: Option<&'a Word>,
     is_on_stdin: bool,
+    pub(super) is_sed: bool,
     /// A command that passes the job as an argument.
     pub(super) example: &'static str,
 }
@@ -86,8 +91,9 @@ fn of_interpreter(words: &[Word]) -> Option<Code<'_>> {
             [b'-', b'-', long @ ..] => {
                 let name = long.split(|byte| *byte == b'=').next().unwrap_or_default();
                 match name {
-                    b"eval" | b"print" | b"expression" | b"source" if name == long => code.extend(arguments.next()),
-                    b"eval" | b"print" | b"expression" | b"source" => code.push(word),
+                    b"eval" | b"print" | b"expression" | b"source" | b"command" | b"init-command" => {
+                        code.extend(if name == long { arguments.next() } else { Some(word) });
+                    }
                     b"arg" | b"argjson" | b"rawfile" | b"slurpfile" => _ = arguments.nth(1),
                     b"indent" | b"assign" | b"field-separator" | b"require" if name == long => _ = arguments.next(),
                     b"file" | b"from-file" => file = if name == long { arguments.next() } else { Some(word) },
@@ -122,7 +128,8 @@ fn of_interpreter(words: &[Word]) -> Option<Code<'_>> {
     let is_on_stdin = file.map_or(!runs_operand, is_stdin) && (runs_operand || code.is_empty());
     code.extend(operand.filter(|_| code.is_empty() && file.is_none()));
     let file = file.filter(|_| runs_operand || code.is_empty());
-    Some(Code { words: code, file, is_on_stdin, example })
+    let is_sed = matches!(program.name(), b"sed" | b"gsed");
+    Some(Code { words: code, file, is_on_stdin, is_sed, example })
 }
 
 #[cfg(test)]
@@ -131,7 +138,7 @@ mod tests {
 
     fn has_value_in_code(line: &str) -> bool {
         let usages = analyse(line.replace('@', "\0").replace('!', "|").as_bytes()).unwrap().usages;
-        usages.iter().any(|usage| matches!(usage.guards[..], [Guard::Name(_), ..]))
+        usages.iter().any(|usage| matches!(usage.guards[..], [Guard::Name(_) | Guard::Delimited(_), ..]))
     }
 
     #[test]
@@ -139,7 +146,8 @@ mod tests {
         let lines = "python3.13 -u -W ignore -c x@|sudo python -cx@|python3 <<E\n@\nE|python3 - a <<<x@|perl -MSome::Module -lne x@|\
             perl -pi.bake -e x@|ruby -r json -e x@|node -pe x@|node --eval=x@|Rscript -e 1 -e x@|php -r x@|sed -i '' x@|sed -nE x@ f|\
             sed f -e p --expression x@|sed -ex@|gawk -i inplace -F , -v a=b x@|awk -- x@|jq -er --indent 2 --arg a b x@|\
-            sed x$(basename @)|echo x@ ! python3|sed -f - <<<x@|node --input-type module -e x@|find -exec perl -e x@ +";
+            sed x$(basename @)|echo x@ ! python3|sed -f - <<<x@|node --input-type module -e x@|find -exec perl -e x@ +|\
+            fish -lc x@|fish --command=x@|fish -C x@ f|fish <<<x@";
         for line in lines.split('|') {
             assert!(has_value_in_code(line), "{line}");
         }
@@ -149,7 +157,7 @@ mod tests {
     fn arguments_and_input_are_not_code() {
         let lines = "python3 -c x @|python3 tool -c @|python3 -m pip -c @|python3 tool <<<x@|perl -ne x <<<x@|perl -i@ -pe x|sed x @|\
             sed -i @ -e x|sed -f x @|sed --file=x @|awk -v a=@ x @|awk -F@ x <<<x@|jq --arg a @ x @|jq -f x @|grep -e x@|\
-            echo x@ ! sed p|echo x@ ! python3 -mjson.tool|cat x@ ! python3|python3 -c @|sed x x@";
+            echo x@ ! sed p|echo x@ ! python3 -mjson.tool|cat x@ ! python3|python3 -c @|sed x x@|fish -c x x@|fish f x@";
         for line in lines.split('|') {
             assert!(!has_value_in_code(line), "{line}");
         }
