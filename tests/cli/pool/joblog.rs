@@ -492,7 +492,7 @@ fn resume_is_refused_while_a_job_of_the_killed_pool_runs() {
     process.wait_for_exit();
     let refused = run_pool_in(dir.path(), "", &arguments);
     let other = run_pool_in(dir.path(), "", &["--joblog", "other", "--resume", "true", ":::", "a"]);
-    open_gate(&dir.path().join("gate"));
+    run_line(dir.path(), &tips::with_advice("«end it with …»", &refused.stderr).unwrap()).expect(0);
     wait_until_all_exit(&job_and_daemon[..1]);
     let resumed = run_pool_in(dir.path(), "", &arguments);
     signal(job_and_daemon[1].parse().unwrap(), "KILL");

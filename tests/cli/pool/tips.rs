@@ -4,7 +4,7 @@ use super::*;
 use crate::common::{has, program_dir, write_script};
 
 /// Replaces each `«TEXT»` of `line` by TEXT, and each `«START…END»` by the text between START and END. `message` must contain them.
-fn with_advice(line: &str, message: &str) -> Option<String> {
+pub(super) fn with_advice(line: &str, message: &str) -> Option<String> {
     let mut parts = line.split('«');
     let mut filled = parts.next()?.to_owned();
     for part in parts {
