@@ -1,13 +1,12 @@
-//! Checks the files of `replica-node restore`, and selects the newest write of each key. Only the keys stay in memory.
+//! Checks the files of `replica-node restore`, and keeps their lines until they are sent.
 
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 use std::io::{BufRead, BufReader, BufWriter, IntoInnerError, Read, Seek, Write};
 use std::path::Path;
 
 use serde::de::IgnoredAny;
 use tempfile::SpooledTempFile;
 
+use super::newest::{Index, Position, Selection};
 use crate::command::{Failure, Kind, OrFail};
 use crate::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use netbelt_base::{line_reader, text};
@@ -17,9 +16,6 @@ const MAX_LINE_BYTES: usize = 2 * MAX_VALUE_BYTES;
 /// More lines wait in a temporary file.
 const SPOOL_MEMORY: usize = 8 << 20;
 const SPOOL_FAILED: &str = "cannot keep the keys in a temporary file (TMPDIR sets its directory)";
-
-/// The term and the offset of a write. They are zero in a dump.
-type Position = (u64, u64);
 
 #[derive(Clone, Copy)]
 pub(super) enum End {
@@ -32,15 +28,13 @@ pub(super) enum End {
 pub(super) struct Dump {
     /// A copy of the lines, because a file can change, and stdin cannot be read again.
     spool: BufWriter<SpooledTempFile>,
-    /// The newest write of each key, with the number of its line in `spool`.
-    newest: HashMap<Box<str>, (Position, usize)>,
-    is_newest: Vec<bool>,
+    index: Index,
 }
 
 impl Dump {
     pub(super) fn new() -> Self {
         let spool = BufWriter::with_capacity(64 << 10, tempfile::spooled_tempfile(SPOOL_MEMORY));
-        Self { spool, newest: HashMap::new(), is_newest: Vec::new() }
+        Self { spool, index: Index::new() }
     }
 
     /// Adds the lines of a file, and returns how it ends.
@@ -78,7 +72,7 @@ impl Dump {
                 invalid(format!("a value has at most {MAX_VALUE_BYTES} bytes, this one has {bytes}"))
             }
             Some(key) if value.is_some() != deleted => {
-                self.keep(key.into(), (term.unwrap_or(0), offset.unwrap_or(0)), line)
+                self.keep(&key, Position { term: term.unwrap_or(0), offset: offset.unwrap_or(0) }, line)
             }
             None if complete == Some(false) => {
                 tracing::warn!("{} is not complete: a snapshot had replaced some of the writes", file.display());
@@ -89,35 +83,29 @@ impl Dump {
         added.map(|()| Some(if more { End::Cut } else { End::Whole }))
     }
 
-    /// The files may be out of order: a shell sorts 10-5.jsonl before 9-3.jsonl.
-    fn keep(&mut self, key: Box<str>, position: Position, line: &[u8]) -> Result<(), Failure> {
-        let write = (position, self.is_newest.len());
-        match self.newest.entry(key) {
-            Entry::Occupied(known) if known.get().0 > position => return Ok(()),
-            Entry::Occupied(mut known) => self.is_newest[known.insert(write).1] = false,
-            Entry::Vacant(new) => _ = new.insert(write),
-        }
-        self.is_newest.push(true);
+    fn keep(&mut self, key: &str, position: Position, line: &[u8]) -> Result<(), Failure> {
+        self.index.add(key.as_bytes(), position).or_local(|| SPOOL_FAILED)?;
         self.spool.write_all(line).and_then(|()| self.spool.write_all(b"\n")).or_local(|| SPOOL_FAILED)
     }
 
-    pub(super) fn keys(&self) -> usize {
-        self.newest.len()
-    }
-
-    /// Returns true if a write comes from a dump, and so perhaps from another cluster.
-    pub(super) fn has_unnumbered_lines(&self) -> bool {
-        self.newest.values().any(|(position, _)| *position == (0, 0))
-    }
-
-    /// Returns the newest line of each key.
-    pub(super) fn into_lines(self) -> Result<impl Iterator<Item = Result<Vec<u8>, Failure>>, Failure> {
+    /// Selects the newest line of each key.
+    pub(super) fn finish(self) -> Result<Writes, Failure> {
         let mut spool = self.spool.into_inner().map_err(IntoInnerError::into_error).or_local(|| SPOOL_FAILED)?;
         spool.rewind().or_local(|| SPOOL_FAILED)?;
-        let lines = BufReader::with_capacity(64 << 10, spool).split(b'\n').zip(self.is_newest);
-        Ok(lines
-            .filter(|(line, is_newest)| *is_newest || line.is_err())
-            .map(|(line, _)| line.or_local(|| SPOOL_FAILED)))
+        Ok(Writes { spool, selection: self.index.select().or_local(|| SPOOL_FAILED)? })
+    }
+}
+
+/// The writes to send.
+pub(super) struct Writes {
+    spool: SpooledTempFile,
+    pub(super) selection: Selection,
+}
+
+impl Writes {
+    pub(super) fn into_lines(self) -> impl Iterator<Item = Result<Vec<u8>, Failure>> {
+        let lines = BufReader::with_capacity(64 << 10, self.spool).split(b'\n').zip(self.selection.is_newest);
+        lines.filter(|(line, is_newest)| *is_newest || line.is_err()).map(|(line, _)| line.or_local(|| SPOOL_FAILED))
     }
 }
 

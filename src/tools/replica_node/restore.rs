@@ -69,9 +69,12 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
             return Err(failure.remedy(". To restore it anyway, pass --partial"));
         }
     }
+    let writes = dump.finish()?;
     let client = client::resolved(std::slice::from_ref(&options.node), NAME, &options.keys, None).await?;
-    let (total, is_dump, mut unread) = (dump.keys(), dump.has_unnumbered_lines(), Ok(()));
-    let writes = dump.into_lines()?.map_while(|line| line.map_err(|failure| unread = Err(failure)).ok());
+    let total = writes.selection.keys;
+    let is_dump = writes.selection.has_unnumbered_line;
+    let mut unread = Ok(());
+    let writes = writes.into_lines().map_while(|line| line.map_err(|failure| unread = Err(failure)).ok());
     let counts = Arc::new([0, 0, 0].map(AtomicU64::new));
     let counters = Arc::clone(&counts);
     let on_done: OnDone = Arc::new(move |done| _ = counters[done as usize].fetch_add(1, Ordering::Relaxed));

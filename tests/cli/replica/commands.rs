@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{put, single_node};
 use crate::common::replicas::Replicas;
-use crate::common::{ProcessResult, clean, replica_node, run};
+use crate::common::{ProcessResult, clean, replica_node, run, with_memory};
 
 fn replica(arguments: &[&str]) -> ProcessResult {
     let mut command = replica_node();
@@ -123,6 +123,23 @@ fn restore_of_many_batches_writes_the_newest_value_of_each_key_and_checks_sizes_
     assert!(post("{\"key\":\"0000\",\"value\":3}\n{\"key\":\"a\"}").expect(400).error().starts_with("line 2"));
     assert_eq!(post(r#"{"key":"0001","deleted":true}"#).json(), json!({ "written": 0, "deleted": 1, "kept": 0 }));
     assert_eq!(super::get(&node, "/key/0000").json()["value"], 2);
+}
+
+#[test]
+fn restore_reads_more_keys_than_fit_into_its_memory() {
+    let (node, dir) = single_node();
+    let file = dir.path().join("dump");
+    // Without --force, the node skips deletions, so that it needs no memory for them.
+    let padding = "k".repeat(1000);
+    let deletions: String =
+        (0..120_000).map(|key| format!("{{\"key\":\"{key}{padding}\",\"deleted\":true}}\n")).collect();
+    let write = |offset: u8| format!("{{\"key\":\"a\",\"value\":{offset},\"term\":1,\"offset\":{offset}}}\n");
+    fs::write(&file, write(2) + &deletions + &write(1)).unwrap();
+    let mut restore = replica_node();
+    restore.args(["restore", &node.addr.to_string()]).arg(&file);
+    let Some(restore) = with_memory(100, &restore) else { return };
+    assert!(run(restore).expect(0).stdout.starts_with("1 key written, 120000 kept"));
+    assert_eq!(super::get(&node, "/key/a").json()["value"], 2);
 }
 
 #[test]
