@@ -1,7 +1,7 @@
 //! `raft-ctl set`, `cas`, `get`, `del` and `list`.
 
 use std::ffi::OsString;
-use std::io::{self, IsTerminal, Seek, Write};
+use std::io::{self, IsTerminal};
 use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
 
@@ -10,17 +10,13 @@ use serde_json::{Value, json};
 
 use super::failure::of_write;
 use super::input::{self, key};
+use super::spool::Spool;
 use crate::command::escape::{escaped_bytes, harmless_bytes};
-use crate::command::{Failure, OrFail, Output, args};
+use crate::command::{Failure, Output, args};
 use crate::defaults::{LIST_LIMIT, MAX_LIST_LIMIT};
 use crate::tools::remedies::of_client;
-use netbelt_base::threads;
 use netbelt_client::binary::with_bytes;
 use netbelt_client::{Client, Condition, Item, LeaseId, Lifetime};
-
-/// A longer list waits in a temporary file.
-const LIST_MEMORY: usize = 8 << 20;
-const SPOOL_FAILED: &str = "cannot keep the list in a temporary file (TMPDIR sets its directory)";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Set {
@@ -181,12 +177,12 @@ fn not_found(key: &[u8]) -> Failure {
     Failure::not_found(format!("key not found: {}", escaped_bytes(key)))
 }
 
-/// Lists the keys at one version. All pages are read first, because a slow reader would let the store compact that version.
+/// Lists the keys at one version. The pages are spooled, because a slow reader would let the store compact that version.
 pub(super) async fn list(mut client: Client, options: &List, output: &Output) -> Result<(), Failure> {
     client.stale = options.read.stale;
     let (mut left, mut after, mut version) = (options.limit.unwrap_or(usize::MAX), None, options.read.at);
     let most = if options.limit.is_some() { LIST_LIMIT } else { MAX_LIST_LIMIT };
-    let mut spool = tempfile::spooled_tempfile(LIST_MEMORY);
+    let mut spool = Spool::new(output);
     while left > 0 {
         let (prefix, limit) = (options.prefix.as_bytes(), left.min(most));
         let page = if options.keys {
@@ -202,15 +198,11 @@ pub(super) async fn list(mut client: Client, options: &List, output: &Output) ->
             (false, false) => row(item),
         };
         let lines: String = page.items.iter().map(|item| line(item) + "\n").collect();
-        spool.write_all(lines.as_bytes()).or_local(|| SPOOL_FAILED)?;
+        spool.add(lines).await?;
         left = if page.next.is_some() { left.saturating_sub(page.items.len()) } else { 0 };
         (after, version) = (page.next, page.version);
     }
-    spool.rewind().or_local(|| SPOOL_FAILED)?;
-    // Another thread writes, so that a signal is handled while the reader stalls.
-    let output = output.clone();
-    let print = move || Ok(output.write_with(|stdout| io::copy(&mut spool, stdout).map(drop)));
-    threads::blocking("output", print).await?
+    spool.print().await
 }
 
 /// Returns an object with a field for `bytes`, followed by another field.

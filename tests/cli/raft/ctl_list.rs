@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use super::ctl::Fixture;
 use crate::common::http::{self, Http};
-use crate::common::{Process, ReadMode, TestNode};
+use crate::common::mount::Mount;
+use crate::common::{Process, ReadMode, TestNode, run};
 
 /// Sets all `keys` to `value`, using parallel connections for speed.
 fn set_many(node: &TestNode, keys: impl IntoIterator<Item = String>, value: &str) {
@@ -63,4 +64,21 @@ fn list_needs_no_node_once_it_prints() {
     fixture.node.stop();
     let output = child.wait_with_output().unwrap();
     assert_eq!((output.status.code(), String::from_utf8_lossy(&output.stdout).lines().count()), (Some(0), 1500));
+}
+
+#[test]
+fn long_list_is_whole_if_the_temporary_directory_is_missing_or_full() {
+    let fixture = Fixture::new();
+    let key = |number: usize| format!("key/{number:02}");
+    let value = "x".repeat(1_000_000);
+    set_many(&fixture.node, (0..11).map(key), &value); // three pages, of which one fits into memory
+    let expected: String = (0..11).map(|number| format!("{}\t{value}\n", key(number))).collect();
+    let dir = tempfile::tempdir().unwrap();
+    let small = Mount::tmpfs(&dir.path().join("small"), "7m");
+    for temporary in [dir.path().join("missing")].iter().chain(small.as_ref().map(|mount| &mount.0)) {
+        let mut command = fixture.command(&["list"]);
+        command.env("TMPDIR", temporary);
+        let result = run(command).expect(0);
+        assert!(result.stdout == expected && result.stderr.is_empty(), "{temporary:?}: {}", result.stderr);
+    }
 }
