@@ -38,6 +38,8 @@
 #   0.8.0/closed       closed   the first whose backups are closed, date their last run, and name vanished files
 #   0.8.0/insync       insync   the first whose dump marks all lines but the last; only dump.jsonl
 #   0.9.0/values       values   the first that stores the lifetime of a DHT value
+#   0.8.0/rounds       rounds   de6d348d
+#   0.9.0/rounds       rounds   the first whose `raft-ctl once` records its recent rounds
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -149,6 +151,17 @@ restored() {
     rctl list --json >"$sample/list.jsonl"
     stop n1
     pack n1
+}
+
+# The record of `raft-ctl once` after two rounds. The host's name is replaced. Needs root.
+rounds() {
+    export RAFT_NODES=127.0.0.1:21911
+    start n1 raft-node --id n1 --listen $RAFT_NODES --data-dir n1
+    for time in 12:00 12:10; do
+        TZ=UTC unshare --uts sh -c 'hostname sample && exec "$@"' sh faketime -m --exclude-monotonic "2030-03-01 $time:01" \
+            raft-ctl once job -- true
+    done
+    raft-ctl get once/job --raw >"$sample/record.json"
 }
 
 # A directory from `raft-node restore` that no node has opened yet. Its source is a dump with leases and a key that was written twice.

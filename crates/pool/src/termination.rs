@@ -112,6 +112,16 @@ impl Family {
         Some(!self.seen.is_empty())
     }
 
+    /// Returns a live process that `is_wanted`, and signals none. Without a list of processes, the group stands for its members.
+    pub(super) fn find(&self, is_wanted: impl Fn(&Process) -> bool) -> Option<Pid> {
+        // A scan can miss a process that is just starting.
+        (0..2).find_map(|_| match family::processes(Instant::now()) {
+            Some(all) => self.members(&all).into_iter().find(&is_wanted).map(|process| process.pid()),
+            None if self.has_group() => self.group,
+            None => None,
+        })
+    }
+
     fn members(&self, processes: &[Process]) -> Vec<Process> {
         let mut found: HashSet<_> = self.roots.iter().flat_map(|root| family::descendants(processes, *root)).collect();
         let is_kin = |process: &&Process| self.is_in_group(process) || process.has(&self.mark);

@@ -9,7 +9,7 @@ use crate::command::escape::escaped;
 use crate::command::events::Events;
 use crate::command::{Code, Failure, Kind, Output, args};
 use crate::pool::guard::command::CommandSpec;
-use crate::pool::guard::once::{self, Outcome, Signals};
+use crate::pool::guard::once::{self, Children, Outcome, Signals};
 use crate::pool::guard::protocol::CommandExit;
 use crate::pool::guard::watchdog::Error;
 use netbelt_client::{Lock, LockOptions};
@@ -56,12 +56,19 @@ pub(super) fn fields(lock: &Lock) -> [(&'static str, Value); 3] {
     [("key", lock.key().into()), ("token", lock.token().into()), ("lease", json!(lock.lease()))]
 }
 
+/// A command to run under a lock.
+pub(super) struct Job<'a> {
+    pub(super) command: &'a [OsString],
+    pub(super) ttl: Duration,
+    /// Time between SIGTERM and SIGKILL, unless it is the default.
+    pub(super) grace: Option<Duration>,
+    pub(super) children: Children,
+}
+
 /// Returns the exit code as a shell reports it, or `None` if the lock was lost.
 pub(super) async fn run_command(
     lock: &Lock,
-    command: &[OsString],
-    ttl: Duration,
-    grace: Option<Duration>,
+    Job { command, ttl, grace, children }: Job<'_>,
     signals: &mut Signals,
     reporter: &Reporter<'_>,
 ) -> Result<Option<u8>, Failure> {
@@ -88,20 +95,39 @@ pub(super) async fn run_command(
         expiry.borrow_and_update().map(|at| at - lead)
     };
     let on_start = |pid: i32| reporter.print("command_started", &[("pid", pid.into())], "");
-    let outcome = once::run(spec, first - lead, renewal, signals, on_start).await.map_err(|error| match error {
-        Error::Exec(error) => Failure::of(Kind::Command { code: error.describe().0 }, error),
-        Error::Io(..) | Error::Reported | Error::Orphaned => Failure::of(Kind::Local, error),
-    })?;
-    let (code, signal) = match outcome {
-        Outcome::LeaseEnded(None) => return Ok(None),
-        Outcome::Exited(exit) | Outcome::LeaseEnded(Some(exit)) => match exit {
-            CommandExit::Code(code) => (Some(code), None),
-            CommandExit::Signal(signal) => (None, Some(signal)),
-        },
+    let outcome =
+        once::run(spec, children, first - lead, renewal, signals, on_start).await.map_err(|error| match error {
+            Error::Exec(error) => Failure::of(Kind::Command { code: error.describe().0 }, error),
+            Error::Io(..) | Error::Reported | Error::Orphaned => Failure::of(Kind::Local, error),
+        })?;
+    let report = |exit| {
+        let (code, signal, status) = match exit {
+            CommandExit::Code(code) => (Some(code), None, code),
+            CommandExit::Signal(signal) => (None, Some(signal), 128 + signal),
+        };
+        reporter.print("command_ended", &[("exit", code.into()), ("signal", signal.into())], "");
+        status as u8
     };
-    reporter.print("command_ended", &[("exit", code.into()), ("signal", signal.into())], "");
-    let code = code.or(signal.map(|signal| 128 + signal));
-    Ok(code.filter(|_| matches!(outcome, Outcome::Exited(_))).map(|code| code as u8))
+    match outcome {
+        Outcome::Exited(exit) => Ok(Some(report(exit))),
+        Outcome::ChildTimedOut(exit, child) => {
+            let code = report(exit);
+            let kind = if code == 0 { Kind::Deadline } else { Kind::Command { code } };
+            let why = format!("the command has exited with {code}, and its child {} was terminated", escaped(&child));
+            Err(Failure::new(kind, why).remedy(". Wait for it in the command, or raise --linger"))
+        }
+        Outcome::ChildInterrupted(exit, signal) => {
+            let why =
+                format!("interrupted: the command has exited with {}, and its children were terminated", report(exit));
+            Err(Failure::new(Kind::Interrupted { signal: signal.as_raw() as u8 }, why))
+        }
+        Outcome::LeaseEnded(exit) => {
+            if let Some(exit) = exit {
+                report(exit);
+            }
+            Ok(None)
+        }
+    }
 }
 
 /// Releases the lock, and turns the `code` of [`run_command`] into the result. `effect` continues the message about a lost lock.

@@ -6,11 +6,11 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::json;
 
-use super::holder::{self, Reporter};
+use super::holder::{self, Job, Reporter};
 use crate::command::escape::{escaped, escaped_bytes};
 use crate::command::signals::interruptible;
 use crate::command::{Code, Failure, Kind, OrFail, Output, args};
-use crate::pool::guard::once::Signals;
+use crate::pool::guard::once::{Children, Signals};
 use crate::tools::guard::check_program;
 use crate::tools::remedies::of_client;
 use netbelt_client::binary::with_bytes;
@@ -27,7 +27,7 @@ use netbelt_protocols::kv::lock::MAX_NAME_BYTES;
     A transaction with the compare {\"key\":KEY,\"created\":TOKEN} succeeds only while the lock is held.\n\
     With --json, the stdout of CMD goes to stderr.\n\n\
     Exit codes: that of CMD, 1 not acquired in time (--show: free), 3 no node or no leader answers,\n\
-    124 lock lost")]
+    124 lock lost, or a child of CMD outlasted --linger")]
 pub(super) struct Options {
     /// Name of the lock
     #[arg(value_parser = name)]
@@ -50,8 +50,11 @@ pub(super) struct Options {
     /// Time between SIGTERM and SIGKILL, at most a third of --ttl [default: a fifth of --ttl]
     #[arg(long, value_name = "DURATION", value_parser = args::duration_or_zero, requires = "command")]
     grace: Option<Duration>,
+    /// Time that the children of CMD get to finish after its exit. Daemons, which have left its session, get none
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = args::duration_or_zero, requires = "command")]
+    linger: Duration,
     /// Print the holder and the waiters
-    #[arg(long, conflicts_with_all = ["ttl", "wait", "no_wait", "conflict_exit_code", "value", "grace", "command"])]
+    #[arg(long, conflicts_with_all = ["ttl", "wait", "no_wait", "conflict_exit_code", "value", "grace", "linger", "command"])]
     show: bool,
     /// Command to run. It ends with all its children before the lease can expire [default: hold the lock until interrupted]
     #[arg(last = true, value_name = "CMD")]
@@ -134,7 +137,9 @@ async fn hold(lock: Lock, options: &Options, signals: &mut Signals, reporter: &R
             _ = signals.next() => Ok(Some(0)),
         }
     } else {
-        holder::run_command(&lock, &options.command, options.ttl, options.grace, signals, reporter).await
+        let children = Children::EndAfter(options.linger);
+        let job = Job { command: &options.command, ttl: options.ttl, grace: options.grace, children };
+        holder::run_command(&lock, job, signals, reporter).await
     };
     holder::release(lock, code, if is_alone { "" } else { ". The command was terminated" }, reporter).await
 }

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::Write;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -19,7 +20,7 @@ use crate::common::{
     Process, TestNode, WAIT_TIMEOUT, data_dir, eventually, has, inside, raft_ctl, run, run_with, signal,
 };
 use crate::pool::terminal::Terminal;
-use crate::pool::without_warning;
+use crate::pool::{pids, wait_until_all_exit, without_warning};
 
 fn one_node() -> (TestNode, TempDir) {
     let dir = data_dir();
@@ -163,7 +164,7 @@ fn bad_input_changes_nothing() {
 #[test]
 fn command_gets_stdin_and_token_and_decides_the_exit_code() {
     let (node, _dir) = one_node();
-    let script = "cat; echo $RAFT_LOCK_TOKEN $RAFT_LOCK_KEY; sleep 1000 & exit 7";
+    let script = "cat; echo $RAFT_LOCK_TOKEN $RAFT_LOCK_KEY; exit 7";
     let result = run_with(lock(&[node.addr], "a --ttl 1h", script), "in ").expect(7);
     assert!(result.stdout.starts_with("in 1 a/") && without_warning(&result.stderr).is_empty(), "{result:?}");
     let mut process = contender(&[node.addr], "a --no-wait", "echo out; kill -9 $$", "acquired");
@@ -171,6 +172,60 @@ fn command_gets_stdin_and_token_and_decides_the_exit_code() {
     let events: Vec<_> = process.out.events().iter().map(|event| event["event"].clone()).collect();
     assert_eq!(events, ["acquired", "command_started", "command_ended", "released"]);
     assert_eq!(node.get("/leases").json()["leases"], json!([]));
+}
+
+/// Starts `lock` with a command that has started a `child` and has then exited with `code`.
+fn holder_with_child(node: &TestNode, dir: &Path, options: &str, child: &str, code: u8) -> Process {
+    let mut command = lock(&[node.addr], options, &format!("{child} & echo $$ $! >pids; exit {code}"));
+    command.current_dir(dir);
+    let holder = Process::start(command);
+    wait_until_all_exit(&pids(&dir.join("pids"), 2)[..1]);
+    holder
+}
+
+#[test]
+fn lock_is_held_until_the_children_have_finished() {
+    let (node, dir) = one_node();
+    let child = "(until [ -e go ]; do sleep 0.05; done; echo finished)";
+    let mut holder = holder_with_child(&node, dir.path(), "a --ttl 1h --linger 1h", child, 0);
+    run(lock(&[node.addr], "a --no-wait", "true")).expect(1);
+    fs::write(dir.path().join("go"), "").unwrap();
+    assert!(holder.wait_for_exit().success());
+    assert_eq!((&*holder.out.text(), &*without_warning(&holder.err.text())), ("finished\n", ""));
+}
+
+#[test]
+fn lock_fails_if_it_ends_a_child_that_has_not_detached() {
+    if !has_linux("a subreaper") || !has(&["setsid"]) {
+        return;
+    }
+    for (linger, child, own_code, code) in
+        [("50ms", "sleep 1000", 0, 124), ("0", "sleep 1000", 7, 7), ("1h", "setsid sleep 1000", 0, 0)]
+    {
+        let (node, dir) = one_node();
+        let mut holder =
+            holder_with_child(&node, dir.path(), &format!("a --ttl 1h --linger {linger}"), child, own_code);
+        assert_eq!(holder.wait_for_exit().code(), Some(code));
+        assert_eq!(holder.err.text().contains("raise --linger"), code != 0, "{}", holder.err.text());
+        wait_until_all_exit(&pids(&dir.path().join("pids"), 2));
+    }
+}
+
+#[test]
+fn signal_or_lost_lock_ends_the_wait_for_children() {
+    for (ttl, code) in [("1h", 143), ("6s", 124)] {
+        let (node, dir) = one_node();
+        let options = format!("a --ttl {ttl} --linger 1h --json");
+        let mut holder = holder_with_child(&node, dir.path(), &options, "sleep 1000", 0);
+        if code == 143 {
+            holder.signal("TERM");
+        } else {
+            let lease = &holder.out.event("acquired")["lease"];
+            node.request("DELETE", &format!("/leases/{}", lease.as_str().unwrap()), "").expect(200);
+        }
+        assert_eq!(holder.wait_for_exit().code(), Some(code));
+        wait_until_all_exit(&pids(&dir.path().join("pids"), 2));
+    }
 }
 
 #[test]

@@ -20,7 +20,7 @@ use super::check::Check;
 use super::protocol::{self, CommandExit, GUARD_TIMEOUT, GuardMessage, LeaseEnd, Lines, Moment, receive};
 use super::watchdog::{GUARD, this_program};
 use crate::exit::ExitWatch;
-use crate::family;
+use crate::family::{self, Process};
 use crate::termination::Family;
 use netbelt_base::helpers::or_never;
 
@@ -222,6 +222,25 @@ impl GuardedCommand {
     pub fn has_processes(&mut self) -> bool {
         // A scan can miss a process that is just starting.
         (0..2).any(|_| self.family.sweep(Instant::now()).unwrap_or_else(|| self.family.has_group()))
+    }
+
+    /// Returns a process of the command that still runs.
+    pub(super) fn any_process(&self) -> Option<Pid> {
+        self.family.find(|_| true)
+    }
+
+    /// Returns a process of the command that has not detached, as a daemon does with `setsid`.
+    pub(super) fn attached_process(&self) -> Option<Pid> {
+        let own = Process::read(getpid());
+        self.family.find(|process| own.as_ref().is_none_or(|own| own.shares_session(process)))
+    }
+
+    /// Ends only the guard, so that the children of a command that has exited keep running.
+    pub(super) async fn leave_children(mut self) {
+        // The guard would terminate them once its socket closes.
+        let _ = self.guard.kill(); // fails if it has exited
+        self.guard_exit.exited().await;
+        let _ = self.guard.wait(); // does not block
     }
 
     fn on_lease_ack(&mut self, moment: Moment) {

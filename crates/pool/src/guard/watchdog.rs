@@ -168,6 +168,11 @@ impl Guard {
                     continue;
                 }
                 () = or_never(deadline.map(sleep_until)) => {
+                    // A paused elector must learn whether the command has finished in time, with all its children.
+                    if has_exited && os::has_list() && self.family.find(|_| true).is_none() {
+                        is_over = true;
+                        continue;
+                    }
                     self.send(GuardMessage::LeaseExpired).await;
                     self.lease_end + self.kill_after
                 }
