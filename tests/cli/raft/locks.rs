@@ -176,7 +176,8 @@ fn command_gets_stdin_and_token_and_decides_the_exit_code() {
 
 /// Starts `lock` with a command that has started a `child` and has then exited with `code`.
 fn holder_with_child(node: &TestNode, dir: &Path, options: &str, child: &str, code: u8) -> Process {
-    let mut command = lock(&[node.addr], options, &format!("{child} & echo $$ $! >pids; exit {code}"));
+    let mut command =
+        lock(&[node.addr], options, &format!("{child} & echo $PPID >guard; echo $$ $! >pids; exit {code}"));
     command.current_dir(dir);
     let holder = Process::start(command);
     wait_until_all_exit(&pids(&dir.join("pids"), 2)[..1]);
@@ -217,6 +218,9 @@ fn signal_or_lost_lock_ends_the_wait_for_children() {
         let (node, dir) = one_node();
         let options = format!("a --ttl {ttl} --linger 1h --json");
         let mut holder = holder_with_child(&node, dir.path(), &options, "sleep 1000", 0);
+        // An idle guard has reported the exit, so the signal is not for the command.
+        let guard = &pids(&dir.path().join("guard"), 1)[0];
+        eventually("an idle guard", || (process_state(guard) == Some('S')).then_some(()).ok_or("it runs"));
         if code == 143 {
             holder.signal("TERM");
         } else {
