@@ -176,6 +176,7 @@ group_lives() {
     failed=0
     tests/lives/run.sh "$NETBELT_BIN" --minutes 4 || failed=1
     tests/lives/run.sh "$NETBELT_BIN" --home --minutes 2 || failed=1
+    tests/lives/run.sh "$NETBELT_BIN" --rounds --lives 2 ${NETBELT_PREVIOUS:+--previous "$NETBELT_PREVIOUS"} || failed=1
     if [ -n "${NETBELT_PREVIOUS:-}" ]; then
         tests/upgrade.py "$NETBELT_PREVIOUS" "$NETBELT_BIN" || failed=1
         tests/lives/run.sh "$NETBELT_BIN" --minutes 1 --previous "$NETBELT_PREVIOUS" || failed=1

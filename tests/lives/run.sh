@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs generated lives of clusters or of a home: run.sh BINARIES [OPTION...]. See --help, and docs/contributing/testing.md.
+# Runs generated lives of clusters, a home or a job: run.sh BINARIES [OPTION...]. See --help, and docs/contributing/testing.md.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 PATH=$PATH:/usr/sbin:/sbin

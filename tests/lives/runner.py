@@ -1,4 +1,4 @@
-"""Runs generated lives of clusters or of a home, each in its own network and processes. A seed chooses the steps."""
+"""Runs generated lives of clusters, a home or a job, each in its own network and processes. A seed chooses the steps."""
 
 import argparse
 import itertools
@@ -41,7 +41,9 @@ def folder(text: str) -> Path:
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="tests/lives/run.sh", description=__doc__)
     parser.add_argument("binaries", type=folder, help="folder with the netbelt to test")
-    parser.add_argument("--home", action="store_true", help="back up a home in which real programs work, instead of running a cluster")
+    kind = parser.add_mutually_exclusive_group()
+    kind.add_argument("--rounds", action="store_true", help="call raft-ctl once for 200 rounds, with outages and a wrong clock")
+    kind.add_argument("--home", action="store_true", help="back up a home in which real programs work, instead of running a cluster")
     parser.add_argument("--previous", type=folder, metavar="FOLDER", help="start each life on this release, and upgrade it")
     parser.add_argument("--seed", type=int, help="first seed; alone, run only this life, and print it (default: a random seed)")
     length = parser.add_mutually_exclusive_group()
@@ -66,7 +68,7 @@ def choose_seeds(options: argparse.Namespace, is_single: bool) -> Iterator[int]:
 
 def live(seed: int, options: argparse.Namespace) -> Outcome:
     began = time.monotonic()
-    script, prepare = ("home.py", PREPARE_HOME) if options.home else ("life.py", PREPARE)
+    script, prepare = ("home.py", PREPARE_HOME) if options.home else ("rounds.py" if options.rounds else "life.py", PREPARE)
     life = [sys.executable, "-Bu", HERE / script, str(seed), options.binaries, *filter(None, [options.previous])]
     with tempfile.TemporaryDirectory(prefix="netbelt-lives.") as home:
         # The user's keys, proxies and other variables must not apply.
@@ -82,8 +84,8 @@ def report(outcome: Outcome, options: argparse.Namespace, is_verbose: bool) -> N
     print(f"{'ok  ' if outcome.passed else 'FAIL'}  seed {outcome.seed}, {outcome.seconds:.0f} s: {' '.join(outcome.steps())}")
     if not outcome.passed:
         previous = ["--previous", str(options.previous)] if options.previous else []
-        home = ["--home"] if options.home else []
-        print("      repeat it:", shlex.join(["tests/lives/run.sh", str(options.binaries), *home, *previous, "--seed", str(outcome.seed)]))
+        kind = [f"--{name}" for name in ["home", "rounds"] if getattr(options, name)]
+        print("      repeat it:", shlex.join(["tests/lives/run.sh", str(options.binaries), *kind, *previous, "--seed", str(outcome.seed)]))
 
 
 def summarize(outcomes: list[Outcome]) -> None:
