@@ -9,7 +9,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
 
 use super::plan::{Job, Method};
-use crate::folder::attributes::{Omitted, Wanted};
+use crate::folder::attributes::{Omitted, Wanted, is_root};
 use crate::folder::{Disk, FileSystem, Kind, Stat};
 use crate::merge::{Entry, MAX_NAME, RelPath, WallTime};
 use crate::peer::survey::content;
@@ -70,6 +70,8 @@ pub(super) struct Directory<'a> {
     /// Has this directory as its root.
     pub(super) disk: Disk,
     pub(super) device: u64,
+    /// False if each change makes the directory writable for a moment.
+    pub(super) is_writable: bool,
     temp: RelPath,
 }
 
@@ -78,7 +80,9 @@ impl<'a> Directory<'a> {
     pub(super) fn around(top: &'a Disk, entry: &RelPath) -> io::Result<Self> {
         side::create_parents(top, entry)?;
         let path = entry.parent().unwrap_or_default();
-        Ok(Self { top, disk: top.open_below(&path)?, device: top.stat(&path)?.device, temp: temporary_name(1)?, path })
+        let Stat { device, mode, .. } = top.stat(&path)?;
+        let is_writable = mode & 0o700 == 0o700 || is_root();
+        Ok(Self { top, disk: top.open_below(&path)?, device, is_writable, temp: temporary_name(1)?, path })
     }
 
     /// Removes the temporary files of killed restores.
@@ -91,7 +95,7 @@ impl<'a> Directory<'a> {
         self.top.write_into(&self.path, || act(&self.disk))
     }
 
-    fn remove(&self, temp: &RelPath) {
+    pub(super) fn remove(&self, temp: &RelPath) {
         let _ = self.change(|disk| disk.remove_file(temp)); // the next restore tries again
     }
 

@@ -2,6 +2,9 @@
 //!
 //! The thread handles only the usual case. It changes no directory's mode and replaces nothing, so it cannot disturb the first thread. It
 //! returns each file that it could not write, and the first thread then tries again, and reports the failure.
+//!
+//! It gets no files of a read-only directory. It could create its temporary file while the first thread has made that writable, and then
+//! neither rename nor remove it.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,6 +19,8 @@ use netbelt_base::threads;
 
 /// Fewer files are not worth a thread.
 pub(super) const MIN_FILES: usize = 16;
+/// The number in the name of the thread's temporary file.
+pub(super) const THREAD: u8 = 2;
 const MAX_FILES: usize = 1024;
 const MAX_BYTES: usize = 8 << 20;
 
@@ -88,7 +93,7 @@ fn write(directory: &Disk, NewFile { name, entry, wanted, bytes, .. }: &NewFile)
     let mut hasher = Hasher::new(size);
     hasher.update(bytes);
     hasher.finish().filter(|manifest| manifest.content() == content)?;
-    let temp = temporary_name(2).ok()?;
+    let temp = temporary_name(THREAD).ok()?;
     let placed = directory.create(&temp).and_then(|file| {
         directory.write_at(&file, bytes, 0)?;
         let omitted = finish(directory, &file, mode, mtime, wanted.as_ref())?;

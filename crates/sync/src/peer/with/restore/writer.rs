@@ -6,9 +6,9 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
 
-use super::placing::{Directory, Temporary, name};
+use super::placing::{Directory, Temporary, name, temporary_name};
 use super::plan::{Job, Method};
-use super::second_writer::{Batch, MIN_FILES, NewFile, Writing};
+use super::second_writer::{Batch, MIN_FILES, NewFile, THREAD, Writing};
 use super::terms::Outcome;
 use crate::folder::attributes::Omitted;
 use crate::folder::{Disk, FileSystem, Hasher, MAX_CHUNK, is_absent};
@@ -77,7 +77,9 @@ impl<'a, O: FnMut(&RelPath, Outcome)> Writer<'a, O> {
                 }
                 self.report();
                 let small = self.jobs[number..end].iter().take_while(|job| job.is_small_and_new());
-                if let Some(directory) = directory.as_ref().ok().filter(|_| self.writing.is_none())
+                if let Ok(directory) = &directory
+                    && directory.is_writable
+                    && self.writing.is_none()
                     && small.take(MIN_FILES).count() == MIN_FILES
                 {
                     let mut batch = Batch::default();
@@ -157,6 +159,10 @@ impl<'a, O: FnMut(&RelPath, Outcome)> Writer<'a, O> {
                 self.results.insert(*number, Ok(Placed { kept: None, omitted, device }));
             } else {
                 let directory = directory.get_or_insert_with(|| Directory::around(self.disk, &self.jobs[*number].path));
+                // Another process may have made the directory read-only meanwhile.
+                if let Ok(directory) = directory {
+                    directory.remove(&temporary_name(THREAD)?);
+                }
                 let pieces = [&(bytes.len() as u32).to_be_bytes()[..], bytes, &[0; 4]].concat();
                 self.place(&mut &pieces[..], directory, *number, false).await?;
             }
