@@ -37,9 +37,10 @@
 #   0.8.0/attributes   attributes   the first whose backups keep owners and hard links
 #   0.8.0/closed       closed   the first whose backups are closed, date their last run, and name vanished files
 #   0.8.0/insync       insync   the first whose dump marks all lines but the last; only dump.jsonl
-#   0.9.0/values       values   the first that stores the lifetime of a DHT value
 #   0.8.0/rounds       rounds   de6d348d
+#   0.9.0/values       values   the first that stores the lifetime of a DHT value
 #   0.9.0/rounds       rounds   the first whose `raft-ctl once` records its recent rounds
+#   0.9.0/acls         acls     the first whose backups keep the ACLs of NFS 4, and mark unread attributes
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -906,6 +907,24 @@ attributes() {
     chown 4242:4343 source/data
     python3 -c 'import os; os.setxattr("source/data", "user.note", b"kept")'
     sync-peer once source --with backup --send-only --keep 36500d
+    sed -i "s|\"[^\"]*:$work|\"PLACE|" backup/.sync/peers.jsonl backup/.sync/runs.jsonl
+    zero_reserve backup
+    pack backup
+}
+# Needs root, strace and python3-fusepy. The owner and the user 4242 may write `shared`, and its group may only read it.
+acls() {
+    mkdir export source
+    for file in plain shared unread; do echo rows >"export/$file"; done
+    chmod 660 export/*
+    /usr/bin/python3 "$root/tests/cli/sync/with/nfs4.py" "$work/export" source &
+    within 600 test -e source/plain
+    python3 -c 'import os, struct
+entries = [(7, b"OWNER@"), (7, b"4242"), (1, b"GROUP@")]
+acl = b"".join(struct.pack(">IIII", 0, 0, rights, len(who)) + who + bytes(-len(who) % 4) for rights, who in entries)
+os.setxattr("source/shared", "system.nfs4_acl", struct.pack(">I", len(entries)) + acl)'
+    strace -f -o /dev/null -P "$work/source/unread" -e inject=flistxattr:error=EIO \
+        sync-peer once source --with backup --send-only --keep 36500d || [ $? = 1 ]
+    umount source
     sed -i "s|\"[^\"]*:$work|\"PLACE|" backup/.sync/peers.jsonl backup/.sync/runs.jsonl
     zero_reserve backup
     pack backup

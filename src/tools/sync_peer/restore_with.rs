@@ -148,7 +148,8 @@ fn describe(what: Omitted) -> (&'static str, &'static str) {
         Omitted::Attributes => ("the owner and the attributes", "no intact run of the backup has them"),
         Omitted::Owner => ("the owner", refused),
         Omitted::Group => ("the group and its rights", refused),
-        Omitted::Acl => ("the ACL and its rights", "it needs the right group, and a disk with Linux's ACLs"),
+        Omitted::Acl => ("the ACL and its rights", "it needs the right group, and a disk with this kind of ACL"),
+        Omitted::UnreadAttributes => ("the ACL and extended attributes", "the backup could not read them"),
         Omitted::ExtendedAttributes => ("extended attributes", "the disk rejects them"),
         Omitted::Privileges => (
             "setuid, setgid or capabilities",

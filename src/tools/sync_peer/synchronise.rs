@@ -363,7 +363,12 @@ async fn end_run(worker: &Worker, is_complete: bool) -> Result<(), Failure> {
     let lost =
         || Failure::new(Kind::Unreachable, "the connection was lost before the backup had recorded the run: repeat it");
     let recorded = worker.end_run(is_complete).await.ok_or_else(lost)?;
-    recorded.map_err(|why| Failure::new(Kind::No, format!("cannot record the run: {why}")))
+    let unread = recorded.map_err(|why| Failure::new(Kind::No, format!("cannot record the run: {why}")))?;
+    if unread > 0 {
+        let paths = crate::tools::counted(unread, "path");
+        return Err(Failure::new(Kind::No, format!("the backup lacks the ACLs and extended attributes of {paths}")));
+    }
+    Ok(())
 }
 
 /// Prints what an engine prints if it finds no change.

@@ -29,6 +29,13 @@ const WITHHELD_PREFIXES: [&[u8]; 6] = [
 /// The Linux size limit for the value of one extended attribute, and for the list of all attribute names of a file.
 const MAX_XATTR_BYTES: usize = 64 * 1024;
 
+/// The error for an extended attribute that a file lacks.
+#[cfg(target_os = "linux")]
+pub const NO_ATTRIBUTE: Errno = Errno::NODATA;
+/// The error for an extended attribute that a file lacks.
+#[cfg(target_os = "macos")]
+pub const NO_ATTRIBUTE: Errno = Errno::NOATTR;
+
 /// Copies the owner and the extended attributes, which include the ACL on Linux. Ignores errors such as missing permissions.
 pub fn copy_attributes(old: &File, new: &File) {
     if let (Ok(before), Ok(now)) = (old.metadata(), new.metadata()) {

@@ -30,7 +30,7 @@ use linux::file_systems as native;
 #[cfg(target_os = "macos")]
 use macos as native;
 
-pub use attributes::{copy_attributes, create_alike, lacks_modes, set_mode};
+pub use attributes::{NO_ATTRIBUTE, copy_attributes, create_alike, lacks_modes, set_mode};
 pub use bell::Bell;
 pub use contents::{
     can_flush_all, copy_range, flush_all, flush_and_evict, has_local_ctimes, next_data, reopen, send_to_device, share,

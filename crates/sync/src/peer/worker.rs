@@ -212,8 +212,9 @@ impl Worker {
         all
     }
 
-    /// Waits until the backup has recorded the run of `once --send-only`. Returns `None` if the connection has ended before.
-    pub async fn end_run(&self, is_complete: bool) -> Option<Result<(), String>> {
+    /// Waits until the backup has recorded the run of `once --send-only`. Returns the number of paths whose extended
+    /// attributes it lacks, or `None` if the connection has ended before.
+    pub async fn end_run(&self, is_complete: bool) -> Option<Result<u64, String>> {
         let (reply_to, answer) = oneshot::channel();
         self.to_engine.send(Input::EndRun { is_complete, reply_to }).ok()?;
         answer.await.ok()

@@ -363,3 +363,16 @@ fn sync_peer_restores_stored_attributes() {
     assert_eq!((data.ino(), drop.mode() & 0o7777), (link.ino(), 0o1777));
     assert_eq!((data.uid(), data.gid()) == (4242, 4343), rustix::process::geteuid().is_root());
 }
+
+#[test]
+fn sync_peer_narrows_the_modes_of_stored_nfs4_acls_and_unread_attributes() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack("0.9.0/acls", dir.path());
+    succeed(dir.path(), "verify backup");
+    let is_root = rustix::process::geteuid().is_root();
+    let restore = in_dir(sync_peer(), dir.path(), &["restore", "out", ".", "--with", "backup", "--owners", "ids"]);
+    run(restore).expect(is_root.into()).expect_stderr(&["its rights of shared", "extended attributes of unread"]);
+    let mode = |name| dir.path().join("out").join(name).metadata().unwrap().permissions().mode() & 0o777;
+    // Only root can give them the group.
+    assert_eq!(["plain", "shared", "unread"].map(mode), if is_root { [0o660, 0o640, 0o600] } else { [0o600; 3] });
+}

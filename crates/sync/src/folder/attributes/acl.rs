@@ -4,6 +4,8 @@ use super::id::Id;
 
 pub(super) const ACCESS: &[u8] = b"system.posix_acl_access";
 const DEFAULT: &[u8] = b"system.posix_acl_default";
+/// Stands for attributes that could not be read. Linux rejects this version, so a restore by 0.8.0 narrows the mode, too.
+pub(super) const UNREAD: &[u8] = &[0; HEADER_BYTES];
 const HEADER_BYTES: usize = 4;
 const OWNER: u16 = 1;
 const USER: u16 = 2;

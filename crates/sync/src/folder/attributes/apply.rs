@@ -10,8 +10,9 @@ use netbelt_os::folder::{self as os, is_root};
 use rustix::fs::{FileType, XattrFlags, fremovexattr, fsetxattr};
 use serde::Serialize;
 
-use super::acl;
-use super::file::{Attributes, Blob, CAPABILITY, SETGID, SETUID};
+use super::file::{Attributes, Blob, CAPABILITY, SETGID, SETUID, is_any_acl};
+use super::id::Id;
+use super::{acl, nfs4};
 
 /// Stands for a user or group that has no id on this machine.
 pub(crate) const NO_ID: u32 = u32::MAX;
@@ -29,6 +30,8 @@ pub enum Omitted {
     /// Setuid, setgid on a file, and capabilities.
     Privileges,
     HardLink,
+    /// The backup could not read the ACLs and the other extended attributes.
+    UnreadAttributes,
 }
 
 #[derive(Clone)]
@@ -36,18 +39,13 @@ pub(crate) struct Wanted {
     /// `None` if the backup lacks them.
     pub(crate) attributes: Option<Arc<Attributes>>,
     pub(crate) allows_privileges: bool,
+    /// False if 0.8.0 has made or sent the list. The file may then have had an ACL of NFS 4, so the one that it has now stays.
+    pub(crate) knows_nfs4_acl: bool,
 }
 
 /// Only root sets the labels of security modules. Other users get those of their directory.
-fn is_settable(name: &Blob) -> bool {
+pub(super) fn is_settable(name: &Blob) -> bool {
     is_root() || name.0 == CAPABILITY || !name.0.starts_with(b"security.")
-}
-
-/// Returns the names that a file has beyond the `wanted` ones. The system gives each file a label, which therefore stays.
-fn surplus<'a>(found: &'a Attributes, wanted: &'a Attributes) -> impl Iterator<Item = &'a Blob> {
-    let is_label =
-        |name: &Blob| name.0.starts_with(b"security.") && name.0 != CAPABILITY || name.0 == b"com.apple.provenance";
-    found.extended.keys().filter(move |name| !is_label(name) && !wanted.extended.contains_key(name))
 }
 
 /// Returns the extended attributes that `found` lacks.
@@ -55,22 +53,47 @@ fn lacking<'a>(found: &'a Attributes, wanted: &'a Attributes) -> impl Iterator<I
     wanted.extended.iter().filter(|(name, value)| is_settable(name) && found.extended.get(name) != Some(value))
 }
 
-fn is_equal(found: &Attributes, wanted: &Attributes) -> bool {
+fn has_same_owners(found: &Attributes, wanted: &Attributes) -> bool {
     (found.user, found.group, found.special) == (wanted.user, wanted.group, wanted.special)
-        && surplus(found, wanted).next().is_none()
-        && lacking(found, wanted).next().is_none()
+}
+
+/// macOS would store an ACL, and ignore it.
+fn set_acl(file: &File, name: &[u8], value: &[u8]) -> bool {
+    netbelt_os::has_linux_calls() && fsetxattr(file, name, value, XattrFlags::empty()).is_ok()
 }
 
 impl Wanted {
+    /// Returns the names that a file has beyond the `wanted` ones. The system gives each file a label, which therefore stays.
+    fn surplus<'a>(&self, found: &'a Attributes, wanted: &'a Attributes) -> impl Iterator<Item = &'a Blob> {
+        let is_label = |name: &Blob| {
+            (name.0.starts_with(b"security.") && name.0 != CAPABILITY) || name.0 == b"com.apple.provenance"
+        };
+        let is_known = |name: &Blob| !wanted.is_unread() && (self.knows_nfs4_acl || name.0 != nfs4::NAME);
+        found
+            .extended
+            .keys()
+            .filter(move |name| is_known(name) && !is_label(name) && !wanted.extended.contains_key(name))
+    }
+
+    fn is_equal(&self, found: &Attributes, wanted: &Attributes) -> bool {
+        has_same_owners(found, wanted)
+            && self.surplus(found, wanted).next().is_none()
+            && lacking(found, wanted).next().is_none()
+    }
+
     pub(crate) fn is_met_by(&self, found: &Attributes) -> bool {
-        self.attributes.as_deref().is_none_or(|wanted| is_equal(found, wanted))
+        match self.attributes.as_deref() {
+            None => true,
+            Some(wanted) if wanted.is_unread() => has_same_owners(found, wanted),
+            Some(wanted) => self.is_equal(found, wanted),
+        }
     }
 
     /// Returns true if a new directory in `parent` gets the wanted group and setgid, which a user outside that group could not set.
     pub(crate) fn is_inherited_from(&self, parent: impl FnOnce() -> Option<Attributes>) -> bool {
         let wanted = self.attributes.as_ref().filter(|wanted| !is_root() && wanted.special & SETGID != 0);
         wanted.is_some_and(|wanted| {
-            parent().is_some_and(|parent| parent.special & SETGID != 0 && is_equal(&parent, wanted))
+            parent().is_some_and(|parent| parent.special & SETGID != 0 && self.is_equal(&parent, wanted))
         })
     }
 
@@ -89,7 +112,8 @@ impl Wanted {
     /// Gives an open file or directory these attributes, and the permissions `mode`.
     pub(crate) fn apply(&self, file: &File, mode: u32) -> io::Result<BTreeSet<Omitted>> {
         let chmod = |mode| file.set_permissions(Permissions::from_mode(mode));
-        let (status, mode) = (os::status(file)?, mode & 0o777);
+        let status = os::status(file)?;
+        let mut mode = mode & 0o777;
         let found = Attributes::of_file(file, &status)?;
         let Some(mut wanted) = self.attributes.clone() else {
             found
@@ -99,15 +123,14 @@ impl Wanted {
                 .try_for_each(|name| fremovexattr(file, &name.0[..]))?;
             return chmod(acl::narrowed(mode, &[])).map(|()| [Omitted::Attributes].into());
         };
-        // A `chmod` by a user outside the group clears setgid.
-        let finish = |mode: u32, mut omitted: BTreeSet<_>| {
-            chmod(mode)?;
-            omitted.extend((mode & SETGID != 0 && os::status(file)?.mode & SETGID == 0).then_some(Omitted::Group));
-            Ok(omitted)
-        };
-        if is_equal(&found, &wanted) {
-            let mode = mode | wanted.special & 0o7000;
-            return if status.mode == mode { Ok(BTreeSet::new()) } else { finish(mode, BTreeSet::new()) };
+        if self.is_equal(&found, &wanted) {
+            let mode = mode | (wanted.special & 0o7000);
+            if status.mode == mode {
+                return Ok(BTreeSet::new());
+            }
+            if wanted.get(nfs4::NAME).is_none() {
+                return set_mode(file, mode, BTreeSet::new());
+            }
         }
         // No state in between may open the file. Setting an extended attribute needs the right to write.
         chmod(status.mode & 0o700 | 0o600)?;
@@ -122,31 +145,63 @@ impl Wanted {
         for name in found.extended.keys().filter(|name| acl::is_acl(&name.0)) {
             fremovexattr(file, &name.0[..])?;
         }
-        for name in surplus(&found, &wanted).filter(|name| !acl::is_acl(&name.0) && name.0 != CAPABILITY) {
+        // NFS 4 can only replace it. If that fails, the group's bits may still limit its entries.
+        if self.knows_nfs4_acl && found.get(nfs4::NAME).is_some() && !set_acl(file, nfs4::NAME, nfs4::PRIVATE) {
+            omitted.insert(Omitted::Acl);
+            mode &= 0o700;
+        }
+        for name in self.surplus(&found, &wanted).filter(|name| !is_any_acl(&name.0) && name.0 != CAPABILITY) {
             omitted.extend(fremovexattr(file, &name.0[..]).is_err().then_some(Omitted::ExtendedAttributes));
         }
         let _ = fremovexattr(file, CAPABILITY); // it is usually absent
-        let has_group = !omitted.contains(&Omitted::Group);
-        let mut is_access_kept = has_group;
-        // An ACL can take the right to write away, so it comes last.
-        let (acls, others): (Vec<_>, Vec<_>) = wanted.extended.iter().partition(|(name, _)| acl::is_acl(&name.0));
-        for (name, value) in others.into_iter().filter(|(name, _)| is_settable(name)) {
+        for (name, value) in wanted.extended.iter().filter(|(name, _)| !is_any_acl(&name.0) && is_settable(name)) {
             if fsetxattr(file, &name.0[..], &value.0, XattrFlags::empty()).is_err() {
                 omitted.insert(if name.0 == CAPABILITY { Omitted::Privileges } else { Omitted::ExtendedAttributes });
             }
         }
-        for (name, value) in acls {
-            // macOS would store it, and ignore it.
-            if !(has_group
-                && netbelt_os::has_linux_calls()
-                && fsetxattr(file, &name.0[..], &value.0, XattrFlags::empty()).is_ok())
-            {
-                omitted.insert(Omitted::Acl);
-                is_access_kept &= name.0 != acl::ACCESS;
-            }
-        }
-        let acl = wanted.extended.iter().find(|(name, _)| name.0 == acl::ACCESS).map_or(&[][..], |(_, acl)| &acl.0);
-        let lost = if omitted.contains(&Omitted::Owner) { SETUID } else { 0 } | if has_group { 0 } else { SETGID };
-        finish(if is_access_kept { mode } else { acl::narrowed(mode, acl) } | wanted.special & 0o7000 & !lost, omitted)
+        // An ACL can take the right to write away, so it comes last.
+        set_access(file, &wanted, mode, omitted)
     }
+}
+
+/// Sets the ACLs and the mode. `omitted` shows whether the file has got its owner and its group.
+fn set_access(
+    file: &File,
+    wanted: &Attributes,
+    mut mode: u32,
+    mut omitted: BTreeSet<Omitted>,
+) -> io::Result<BTreeSet<Omitted>> {
+    let has_group = !omitted.contains(&Omitted::Group);
+    let mut is_access_kept = has_group;
+    for (name, value) in wanted.extended.iter().filter(|(name, _)| acl::is_acl(&name.0)) {
+        if value.0 == acl::UNREAD {
+            omitted.insert(Omitted::UnreadAttributes);
+            is_access_kept = false;
+        } else if !(has_group && set_acl(file, &name.0, &value.0)) {
+            omitted.insert(Omitted::Acl);
+            is_access_kept &= name.0 != acl::ACCESS;
+        }
+    }
+    if !is_access_kept {
+        mode = wanted.narrowed(mode);
+    }
+    let lost = if omitted.contains(&Omitted::Owner) { SETUID } else { 0 } | if has_group { 0 } else { SETGID };
+    let special = wanted.special & 0o7000 & !lost;
+    let Some(acl) = wanted.get(nfs4::NAME) else { return set_mode(file, mode | special, omitted) };
+    // A later `chmod` could discard this ACL. The server derives the mode from it.
+    let mut omitted = set_mode(file, nfs4::narrowed(mode, acl) | special, omitted)?;
+    let has_ids = nfs4::ids(acl).into_iter().map(Id::number).all(|number| number != NO_ID);
+    if !(has_group && has_ids && set_acl(file, nfs4::NAME, acl)) {
+        omitted.insert(Omitted::Acl);
+    }
+    Ok(omitted)
+}
+
+fn set_mode(file: &File, mode: u32, mut omitted: BTreeSet<Omitted>) -> io::Result<BTreeSet<Omitted>> {
+    file.set_permissions(Permissions::from_mode(mode))?;
+    // A `chmod` by a user outside the group clears setgid.
+    if mode & SETGID != 0 && os::status(file)?.mode & SETGID == 0 {
+        omitted.insert(Omitted::Group);
+    }
+    Ok(omitted)
 }

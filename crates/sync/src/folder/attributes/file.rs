@@ -6,17 +6,19 @@ use std::os::fd::AsFd;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
-use netbelt_os::folder::{Status, is_root};
+use netbelt_os::folder::{NO_ATTRIBUTE, Status, is_root};
 use rustix::fs::{FileType, fgetxattr, fgetxattr_query, flistxattr, flistxattr_query};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
-use super::acl;
 use super::id::Id;
+use super::{acl, nfs4};
 
 pub(super) const CAPABILITY: &[u8] = b"security.capability";
 pub(super) const SETUID: u32 = 0o4000;
 pub(super) const SETGID: u32 = 0o2000;
+/// Linux has no larger value, and no longer list of names.
+const MAX_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Attributes {
@@ -58,28 +60,54 @@ impl Attributes {
         Self { user: status.user, group: status.group, special, lacking, extended: BTreeMap::new() }
     }
 
+    /// For a file on which [`Self::of_file`] has failed.
+    pub(in crate::folder) fn unread(status: &Status) -> Self {
+        Self { extended: [(Blob(acl::ACCESS.into()), Blob(acl::UNREAD.into()))].into(), ..Self::of_status(status) }
+    }
+
+    /// Returns true if the ACLs and the other extended attributes are unknown.
+    pub(crate) fn is_unread(&self) -> bool {
+        self.get(acl::ACCESS) == Some(acl::UNREAD)
+    }
+
     pub(in crate::folder) fn of_file(file: &impl AsFd, status: &Status) -> io::Result<Self> {
-        let names = match read_sized(flistxattr_query(file), |buffer| flistxattr(file, buffer)) {
-            Err(error) if [Errno::NOTSUP, Errno::OPNOTSUPP, Errno::NOSYS].contains(&error) => Vec::new(),
-            names => names?,
-        };
-        // These are views of one file system's own data. XFS shows root each ACL a second time.
-        let is_view =
-            |name: &[u8]| name.starts_with(b"system.") && !acl::is_acl(name) || name.starts_with(b"trusted.SGI_ACL_");
-        let is_kept = |name: &&[u8]| !name.is_empty() && !is_view(name);
-        let value = |name: &[u8]| read_sized(fgetxattr_query(file, name), |buffer| fgetxattr(file, name, buffer));
-        let read = |name: &[u8]| Ok((Blob(name.into()), Blob(value(name)?)));
-        let extended = names.split(|byte| *byte == 0).filter(is_kept).map(read).collect::<Result<_, Errno>>()?;
-        Ok(Self { extended, ..Self::of_status(status) })
+        let names = read_sized(|| flistxattr_query(file), |buffer| flistxattr(file, buffer))?.unwrap_or_default();
+        let mut attributes = Self::of_status(status);
+        for name in names.split(|byte| *byte == 0).filter(|name| !name.is_empty() && !is_view(name)) {
+            let value = read_sized(|| fgetxattr_query(file, name), |buffer| fgetxattr(file, name, buffer))?;
+            let Some(value) = value else { continue };
+            // On NFS 4, every file has an ACL.
+            if name != nfs4::NAME || !nfs4::repeats(status.mode, &value) {
+                attributes.extended.insert(Blob(name.into()), Blob(value));
+            }
+        }
+        Ok(attributes)
+    }
+
+    pub(super) fn get(&self, name: &[u8]) -> Option<&[u8]> {
+        self.extended.iter().find(|(own, _)| own.0 == name).map(|(_, value)| &value.0[..])
+    }
+
+    pub(crate) fn acls(&self) -> Vec<(&Blob, &Blob)> {
+        self.extended.iter().filter(|(name, _)| is_any_acl(&name.0)).collect()
+    }
+
+    /// Leaves out the default ACL, which only new entries of a directory get.
+    pub(super) fn access_acls(&self) -> [Option<&[u8]>; 2] {
+        [acl::ACCESS, nfs4::NAME].map(|name| self.get(name))
+    }
+
+    /// Returns a mode that gives nobody more than `mode` and these ACLs did, whatever the file's group is.
+    pub(super) fn narrowed(&self, mode: u32) -> u32 {
+        let mode = self.get(nfs4::NAME).map_or(mode, |acl| nfs4::narrowed(mode, acl));
+        acl::narrowed(mode, self.get(acl::ACCESS).unwrap_or_default())
     }
 
     /// Returns the users and groups that the ACLs name.
     pub(crate) fn ids_in_acls(&self) -> BTreeSet<Id> {
-        self.extended
-            .iter()
-            .filter(|(name, _)| acl::is_acl(&name.0))
-            .flat_map(|(_, value)| acl::ids(&value.0))
-            .collect()
+        let posix = self.extended.iter().filter(|(name, _)| acl::is_acl(&name.0));
+        let nfs4 = self.get(nfs4::NAME).map(nfs4::ids).unwrap_or_default();
+        posix.flat_map(|(_, value)| acl::ids(&value.0)).chain(nfs4).collect()
     }
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = Id> {
@@ -89,8 +117,12 @@ impl Attributes {
     pub(crate) fn with_ids(&self, translate: impl Fn(Id) -> u32) -> Self {
         let mut new =
             Self { user: translate(Id::User(self.user)), group: translate(Id::Group(self.group)), ..self.clone() };
-        for (_, value) in new.extended.iter_mut().filter(|(name, _)| acl::is_acl(&name.0)) {
-            value.0 = acl::with_ids(&value.0, &translate);
+        for (name, value) in &mut new.extended {
+            if acl::is_acl(&name.0) {
+                value.0 = acl::with_ids(&value.0, &translate);
+            } else if name.0 == nfs4::NAME {
+                value.0 = nfs4::with_ids(&value.0, &translate);
+            }
         }
         new
     }
@@ -116,11 +148,54 @@ pub(in crate::folder) fn bits_to_read(status: &Status) -> u32 {
     }
 }
 
-fn read_sized(size: Result<usize, Errno>, read: impl Fn(&mut [u8]) -> Result<usize, Errno>) -> Result<Vec<u8>, Errno> {
-    let mut bytes = vec![0; size?];
-    if !bytes.is_empty() {
-        let len = read(&mut bytes)?;
-        bytes.truncate(len);
+pub(super) fn is_any_acl(name: &[u8]) -> bool {
+    acl::is_acl(name) || name == nfs4::NAME
+}
+
+/// Returns true for a view of one file system's own data. XFS shows root each ACL a second time.
+fn is_view(name: &[u8]) -> bool {
+    (name.starts_with(b"system.") && !is_any_acl(name)) || name.starts_with(b"trusted.SGI_ACL_")
+}
+
+/// Reads a list of names or a value. Returns `None` if there is none.
+fn read_sized(
+    size: impl Fn() -> Result<usize, Errno>,
+    read: impl Fn(&mut [u8]) -> Result<usize, Errno>,
+) -> Result<Option<Vec<u8>>, Errno> {
+    let read_up_to = |size| {
+        let mut bytes = vec![0; size];
+        if size > 0 {
+            let len = read(&mut bytes)?;
+            bytes.truncate(len);
+        }
+        Ok(bytes)
+    };
+    let bytes = match size().and_then(read_up_to) {
+        // It has grown between the two calls.
+        Err(Errno::RANGE) => size().and_then(|size| read_up_to(size.max(MAX_BYTES))),
+        bytes => bytes,
+    };
+    match bytes {
+        Ok(bytes) => Ok(Some(bytes)),
+        Err(error) if is_absence(error) => Ok(None),
+        Err(error) => Err(error),
     }
-    Ok(bytes)
+}
+
+/// A value can be removed after its name was listed. Old clients of CIFS also give that error for an empty list.
+fn is_absence(error: Errno) -> bool {
+    [Errno::NOTSUP, Errno::OPNOTSUPP, Errno::NOSYS, NO_ATTRIBUTE].contains(&error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn value_that_changes_between_two_calls_is_no_error() {
+        let grown = |buffer: &mut [u8]| buffer.get_mut(..9).map(|part| part.len()).ok_or(Errno::RANGE);
+        assert_eq!(read_sized(|| Ok(1), grown), Ok(Some(vec![0; 9])));
+        assert_eq!(read_sized(|| Ok(1), |_| Err(NO_ATTRIBUTE)), Ok(None));
+        assert_eq!(read_sized(|| Ok(1), |_| Err(Errno::IO)), Err(Errno::IO));
+    }
 }

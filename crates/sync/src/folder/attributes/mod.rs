@@ -1,12 +1,15 @@
 //! What a file has beside its entry in the log: an owner, a group, special bits and extended attributes. On Linux, those include the ACLs.
 //!
 //! - `readings` remembers the attributes of a source's files, so that each is read once.
-//! - `apply` gives them to a restored file, and `acl` has the format of Linux's ACLs.
+//! - `apply` gives them to a restored file, and `existing` to a target directory that must not be opened.
+//! - `acl` and `nfs4` have the formats of the ACLs.
 
 mod acl;
 mod apply;
+mod existing;
 mod file;
 mod id;
+mod nfs4;
 mod readings;
 
 pub use apply::Omitted;

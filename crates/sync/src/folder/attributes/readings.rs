@@ -52,6 +52,8 @@ pub(crate) struct Readings {
     pub(crate) changes: u64,
 }
 
+/// The readings of 0.8.0 lack this line, and the ACLs of NFS 4.
+const HEADER: &[u8] = b"readings 2\n";
 const RECORD_BYTES: usize = 21;
 
 impl Readings {
@@ -81,11 +83,12 @@ impl Readings {
         self.distinct.retain(|attributes| Arc::strong_count(attributes) > 1);
     }
 
-    /// Returns a line of JSON with the distinct attributes, and then a record for each file.
+    /// Returns the header, a line of JSON with the distinct attributes, and then a record for each file.
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let table = Vec::from_iter(self.distinct.iter().map(Arc::as_ref));
         let numbers: HashMap<_, u32> = self.distinct.iter().map(Arc::as_ptr).zip(0..).collect();
-        let mut bytes = serde_json::to_vec(&table).expect("attributes are JSON");
+        let mut bytes = Vec::from(HEADER);
+        serde_json::to_writer(&mut bytes, &table).expect("attributes are JSON");
         bytes.push(b'\n');
         for (file, reading) in &self.by_file {
             bytes.extend(file.to_le_bytes());
@@ -97,6 +100,7 @@ impl Readings {
     }
 
     pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let bytes = bytes.strip_prefix(HEADER)?;
         let (table, records) = bytes.split_at(memchr::memchr(b'\n', bytes)? + 1);
         let table = Vec::from_iter(serde_json::from_slice::<Vec<Attributes>>(table).ok()?.into_iter().map(Arc::new));
         let distinct: HashSet<_> = table.iter().cloned().collect();
@@ -131,6 +135,7 @@ mod tests {
         readings.get(key(2));
         readings.prune();
         let bytes = readings.to_bytes();
+        assert!(Readings::from_bytes(&bytes[HEADER.len()..]).is_none(), "0.8.0 has read no ACL of NFS 4");
         let mut stored = Readings::from_bytes(&bytes).unwrap();
         let found = [0, 2].map(|inode| stored.get(key(inode)).map(|it| (it.attributes.user, it.ctime, it.is_linked)));
         assert_eq!((found, stored.distinct.len()), ([None, Some((2, 5, true))], 1));

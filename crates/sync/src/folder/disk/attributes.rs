@@ -16,6 +16,14 @@ use crate::merge::RelPath;
 
 const TO_READ: OFlags = OFlags::RDONLY.union(OFlags::NONBLOCK).union(OFlags::NOCTTY);
 
+/// The result of [`Disk::examine`].
+pub(crate) struct Examined {
+    pub(crate) stat: Stat,
+    pub(crate) attributes: Attributes,
+    /// The reason why the extended attributes are unknown.
+    pub(crate) error: Option<io::Error>,
+}
+
 impl Disk {
     /// From now on, adds each file or directory that is opened to `readings`.
     pub(crate) fn read_attributes_into(&self, readings: Readings) {
@@ -27,12 +35,10 @@ impl Disk {
     }
 
     pub(super) fn on_open(&self, path: &RelPath, file: &impl AsFd, status: Status) {
-        if let Some(mut readings) = self.readings().filter(|_| !path.is_private())
-            && let Ok(attributes) = Attributes::of_file(file, &status)
-        {
+        if let Some(mut readings) = self.readings().filter(|_| !path.is_private()) {
             readings.insert(
                 FileKey::of(&stat_of(status)),
-                attributes,
+                Attributes::of_file(file, &status).unwrap_or_else(|_| Attributes::unread(&status)),
                 status.kind == FileType::RegularFile && status.links > 1,
             );
         }
@@ -55,15 +61,30 @@ impl Disk {
     }
 
     /// A symbolic link has only an owner and a group.
-    pub(crate) fn attributes(&self, path: &RelPath, is_symlink: bool) -> io::Result<(Stat, Attributes)> {
+    pub(crate) fn examine(&self, path: &RelPath, is_symlink: bool) -> io::Result<Examined> {
         if is_symlink {
             let (directory, name) = self.open_parent(path)?;
             let status = os::status_at(directory, name)?;
-            return Ok((stat_of(status), Attributes::of_status(&status)));
+            return Ok(Examined { stat: stat_of(status), attributes: Attributes::of_status(&status), error: None });
         }
         let file = File::from(self.open_at(path, TO_READ)?);
         let status = os::status(&file)?;
-        Ok((stat_of(status), Attributes::of_file(&file, &status)?))
+        Ok(match Attributes::of_file(&file, &status) {
+            Ok(attributes) => Examined { stat: stat_of(status), attributes, error: None },
+            Err(error) => {
+                Examined { stat: stat_of(status), attributes: Attributes::unread(&status), error: Some(error) }
+            }
+        })
+    }
+
+    /// Like [`Self::examine`], but fails unless all attributes are known.
+    pub(crate) fn attributes(&self, path: &RelPath, is_symlink: bool) -> io::Result<(Stat, Attributes)> {
+        let Examined { stat, attributes, error } = self.examine(path, is_symlink)?;
+        error.map_or(Ok((stat, attributes)), Err)
+    }
+
+    pub(crate) fn narrow_directory(&self, path: &RelPath, mode: u32, wanted: &Wanted) -> io::Result<BTreeSet<Omitted>> {
+        wanted.narrow(&self.open_at(path, OFlags::RDONLY | OFlags::DIRECTORY)?.into(), mode)
     }
 
     pub(crate) fn apply_to_directory(

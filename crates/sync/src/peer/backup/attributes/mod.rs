@@ -51,6 +51,9 @@ pub(in crate::peer) struct List {
     pub(in crate::peer) mode: Option<u32>,
     /// The names that the ids have on the source's machine.
     pub(in crate::peer) names: Vec<(Id, String)>,
+    /// False in a list of 0.8.0, which lacks them.
+    #[serde(default)]
+    pub(in crate::peer) keeps_nfs4_acls: bool,
     table: Vec<Attributes>,
     /// Sorted. Each path and those after it have the attributes at this position of `table`. `None` means that they are unknown.
     from: Vec<(Name, Option<usize>)>,
@@ -71,7 +74,7 @@ impl List {
             .filter(|at| *at < self.table.len())
     }
 
-    fn get(&self, path: &RelPath) -> Option<&Attributes> {
+    pub(in crate::peer) fn get(&self, path: &RelPath) -> Option<&Attributes> {
         self.position(path).map(|at| &self.table[at])
     }
 

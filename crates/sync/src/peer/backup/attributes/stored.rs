@@ -129,7 +129,8 @@ pub(in crate::peer) fn select(
         }
     }
     let names: BTreeMap<_, _> = lists.values().chain([&lists[&latest]]).flat_map(|list| list.names.clone()).collect();
-    Some(builder.finish(lists[&latest].mode, |id| names.get(&id).cloned()))
+    let keeps_nfs4_acls = lists.values().all(|list| list.keeps_nfs4_acls);
+    Some(List { keeps_nfs4_acls, ..builder.finish(lists[&latest].mode, |id| names.get(&id).cloned()) })
 }
 
 /// Returns the numbers of events at which the log has had each version.

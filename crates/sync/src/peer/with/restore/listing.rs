@@ -73,7 +73,8 @@ impl Listing {
             self.list.as_ref().map(|list| owners::translate(list, options.owners)).transpose()?.unwrap_or_default();
         let wanted = |path: &RelPath| {
             let attributes = self.list.as_ref()?.position(path).map(|at| Arc::clone(&table[at]));
-            Some(Wanted { attributes, allows_privileges: options.allows_privileges })
+            let knows_nfs4_acl = self.list.as_ref()?.keeps_nfs4_acls;
+            Some(Wanted { attributes, allows_privileges: options.allows_privileges, knows_nfs4_acl })
         };
         for (path, mut entry) in self.versions {
             let wanted = wanted(&path);
