@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rustix::process::{getegid, getgroups};
+use rustix::process::{getegid, geteuid, getgroups};
 
 use crate::folder::attributes::{Attributes, Id, NO_ID, is_root};
+use crate::merge::RelPath;
 use crate::peer::backup::attributes::List;
 use crate::peer::error::Error;
 
@@ -16,13 +17,48 @@ pub enum Owners {
     Names,
 }
 
+/// Returns the owner of the source, with its name. If root owns the top, as that of a disk, it is the only other owner.
+fn owner_of_source(list: &List) -> Option<&(Id, String)> {
+    let mut users: BTreeSet<_> = list.table().iter().map(|attributes| attributes.user).collect();
+    users.remove(&0);
+    let top = list.get(&RelPath::root()).map(|top| top.user).filter(|user| *user != 0);
+    let user = if users.len() == 1 { users.first().copied() } else { top }?;
+    list.names.iter().find(|(id, _)| *id == Id::User(user))
+}
+
+/// Returns the primary group of this process, unless other users may be in it.
+fn private_group() -> Option<u32> {
+    let name = Id::User(geteuid().as_raw()).name()?;
+    let group = nix::unistd::Group::from_gid(getegid().as_raw().into()).ok()??;
+    (group.name == name && group.mem.iter().all(|member| *member == name)).then_some(group.gid.into())
+}
+
+/// Takes the owner of the source for the caller under an earlier login. Returns the ids for that user and its private group.
+fn earlier_login(list: &List, own_groups: &BTreeSet<Id>) -> BTreeMap<Id, u32> {
+    let Some((owner, name)) = owner_of_source(list) else { return BTreeMap::new() };
+    let caller = geteuid().as_raw();
+    // The account is unchanged, and another user's.
+    if owner.named(name) == Some(*owner) && owner.number() != caller {
+        return BTreeMap::new();
+    }
+    let mut ids = BTreeMap::from([(*owner, caller)]);
+    if let Some((group, _)) = list.names.iter().find(|(id, other)| matches!(id, Id::Group(_)) && other == name) {
+        let namesake = group.named(name).filter(|here| own_groups.contains(here));
+        ids.insert(*group, namesake.map(Id::number).or_else(private_group).unwrap_or(NO_ID));
+    }
+    ids
+}
+
 /// Returns the table of `list` with the ids of this machine.
 pub(super) fn translate(list: &List, choice: Option<Owners>) -> Result<Vec<Arc<Attributes>>, Error> {
     let in_acls: BTreeSet<_> = list.table().iter().flat_map(Attributes::ids_in_acls).collect();
     let groups = getgroups().unwrap_or_default().into_iter().chain([getegid()]).map(|group| Id::Group(group.as_raw()));
     let own_groups: BTreeSet<_> = groups.collect();
-    let mut ids = BTreeMap::new();
-    for (id, name) in list.names.iter().filter(|_| choice != Some(Owners::Ids)) {
+    let mut ids = if is_root() || choice.is_some() { BTreeMap::new() } else { earlier_login(list, &own_groups) };
+    for (id, name) in &list.names {
+        if choice == Some(Owners::Ids) || ids.contains_key(id) {
+            continue;
+        }
         let (kind, number) = (if matches!(id, Id::User(_)) { "user" } else { "group" }, id.number());
         let (here, conflict) = match (id.named(name), id.name()) {
             (Some(here), _) if here != *id => {
@@ -33,8 +69,8 @@ pub(super) fn translate(list: &List, choice: Option<Owners>) -> Result<Vec<Arc<A
             }
             (Some(_), _) | (None, None) => continue,
         };
-        // Other users than root give no file away, and set only their own groups.
-        let matters = is_root() || in_acls.contains(id) || here.iter().chain([id]).any(|id| own_groups.contains(id));
+        // Other users than root give no file away, and set only their own groups. A group that merely has the old id is never set.
+        let matters = is_root() || in_acls.contains(id) || here.is_some_and(|here| own_groups.contains(&here));
         if matters && choice.is_none() {
             return Err(Error::OtherIds(conflict));
         }
