@@ -86,9 +86,14 @@ fn restore_of_directory_keeps_current_rules() {
         let log = sync(&["log", a.to_str().unwrap(), "d", "--json"]).expect(0).stdout;
         serde_json::from_str::<serde_json::Value>(log.lines().last().unwrap()).unwrap()
     });
-    let restored = sync(&["restore", a.to_str().unwrap(), "d", "--at", last_old["id"].as_str().unwrap()]).expect(0);
-    assert_eq!(restored.stdout, "d\nd/a\n");
+    let restore = |more: &[&str]| {
+        sync(&[&["restore", a.to_str().unwrap(), "--at", last_old["id"].as_str().unwrap()], more].concat())
+    };
+    assert_eq!(restore(&["d", "--dry-run"]).expect(1).expect_stderr(&["d/.syncignore: it differs"]).stdout, "d/a\n");
+    assert_eq!(restore(&["d"]).expect(1).expect_stderr(&["d/.syncignore: it differs"]).stdout, "d\nd/a\n");
     assert_eq!(fs::read(a.join("d/.syncignore")).unwrap(), b"old\nnew\n");
+    restore(&["d/.syncignore"]).expect(0);
+    restore(&["d"]).expect(0);
 }
 
 #[test]

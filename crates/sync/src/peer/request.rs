@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 
 use super::device_names::{format_time, short_id};
 use super::error::Error;
+use super::past::OTHER_RULES;
 use super::paths::{path_event, path_of};
 use super::status::SyncStatus;
 use crate::folder::{Disk, IgnoreRules};
@@ -240,6 +241,7 @@ impl PendingRequest {
         if !engine.has_looked_at(&mut self.earlier) {
             return Ok(self.earlier.is_listed() && !was_listed); // listing makes checks due
         }
+        let mut failed = Vec::new();
         let versions = match &self.state {
             RequestState::ToRestore { path, at, is_dry } => {
                 let rules = engine.ignore_rules().0.clone();
@@ -254,7 +256,8 @@ impl PendingRequest {
                 };
                 if unlogged.is_empty() {
                     engine.whole_history().map_err(|error| error.to_string()).and_then(|all| {
-                        let mut versions = versions(all, &rules, path, at.as_deref())?;
+                        let mut versions = versions(all, path, at.as_deref())?;
+                        failed = spare_rules(all, &rules, &path_of(path)?, &mut versions);
                         versions.retain(|(path, entry)| {
                             !is_dry || all.tree().at(path).is_none_or(|node| node.entry != *entry)
                         });
@@ -281,11 +284,11 @@ impl PendingRequest {
             Err(why) => self.state = RequestState::Done(Err(why)),
             Ok((_, versions)) if matches!(self.state, RequestState::ToRestore { is_dry: true, .. }) => {
                 let planned = versions.iter().map(|(path, _)| path_event("restore", path, json!({ "dry_run": true })));
-                self.state = RequestState::Done(Ok(json!({ "restored": Vec::from_iter(planned) })));
+                self.state = RequestState::Done(Ok(json!({ "restored": Vec::from_iter(planned), "not": failed })));
             }
             Ok((at, versions)) => {
                 let left = versions.iter().map(|(path, _)| path.clone()).collect();
-                self.state = RequestState::Restoring { left, done: Vec::new(), failed: Vec::new(), at };
+                self.state = RequestState::Restoring { left, done: Vec::new(), failed, at };
                 for (path, entry) in versions {
                     engine.restore(path, entry)?;
                 }
@@ -372,17 +375,29 @@ fn watch_response(engine: &Engine<Disk>, status: &SyncStatus, recent: &RecentNot
 }
 
 /// Returns the state of `path` and of everything below it as of `at`, which is a time or an event id.
-fn versions(
+fn versions(history: &History, path: &str, at: Option<&str>) -> Result<Vec<(RelPath, Entry)>, String> {
+    past_versions(history, &path_of(path)?, at.map(|at| parse_moment(history, at)).transpose()?)
+}
+
+/// Older rules would release ignored files, so a current file with rules is replaced only if it is `named`. Removes the others that
+/// differ from `versions`, and returns an event for each.
+fn spare_rules(
     history: &History,
     rules: &IgnoreRules,
-    path: &str,
-    at: Option<&str>,
-) -> Result<Vec<(RelPath, Entry)>, String> {
-    let path = path_of(path)?;
-    let mut versions = past_versions(history, &path, at.map(|at| parse_moment(history, at)).transpose()?)?;
-    // Older rules would release ignored files, so a current file with rules is restored only if it is named.
-    versions.retain(|(at, _)| *at == path || rules.levels_of(at).is_empty() || history.tree().at(at).is_none());
-    Ok(versions)
+    named: &RelPath,
+    versions: &mut Vec<(RelPath, Entry)>,
+) -> Vec<Value> {
+    let has_other_rules = |(path, entry): &mut (RelPath, Entry)| {
+        let differs = |now: &Entry| match (now, &*entry) {
+            (Entry::Symlink { .. }, _) | (_, Entry::Symlink { .. }) => now != entry,
+            _ => now.content() != entry.content(),
+        };
+        path != named
+            && !rules.levels_of(path).is_empty()
+            && history.tree().at(path).is_some_and(|node| differs(&node.entry))
+    };
+    let spared = versions.extract_if(.., has_other_rules);
+    spared.map(|(path, _)| path_event("skip", &path, json!({ "why": OTHER_RULES }))).collect()
 }
 
 /// Returns the value of `--at` for `versions`, which `path` had before its last change. A file gets the event of its version, which no
@@ -503,7 +518,7 @@ mod tests {
         let history = change(&|net| net.rename(0, "e", "f"));
         let restored = |path: &str, at: Option<&str>| {
             let size = |entry| super::super::past::size_of(&entry).unwrap_or(0);
-            let versions = versions(&history, &IgnoreRules::default(), &hex::of(path.as_bytes()), at).ok()?;
+            let versions = versions(&history, &hex::of(path.as_bytes()), at).ok()?;
             Some(Vec::from_iter(versions.into_iter().map(|(path, entry)| format!("{path}={}", size(entry)))).join(" "))
         };
         assert_eq!(restored("f/s/final", None).unwrap(), "f/s/final=2");

@@ -7,11 +7,11 @@ use rustix::fs::{XattrFlags, getxattr, setxattr};
 use super::sudo::{AS_OWNER, site_of_other_user};
 use super::*;
 
-const ACCESS: &str = "system.posix_acl_access";
-const DEFAULT: &str = "system.posix_acl_default";
+pub(super) const ACCESS: &str = "system.posix_acl_access";
+pub(super) const DEFAULT: &str = "system.posix_acl_default";
 
 /// Returns the ACL `user::rwx,user:4242:BITS,group::r-x,mask::r-x,other::r-x`.
-fn acl(bits: u8) -> Vec<u8> {
+pub(super) fn acl(bits: u8) -> Vec<u8> {
     let entry = |tag: u8, bits: u8, id: u32| [&[tag, 0, bits, 0][..], &id.to_le_bytes()].concat();
     let unnamed = |tag, bits| entry(tag, bits, u32::MAX);
     [vec![2, 0, 0, 0], unnamed(1, 7), entry(2, bits, 4242), unnamed(4, 5), unnamed(0x10, 5), unnamed(0x20, 5)].concat()
@@ -19,7 +19,7 @@ fn acl(bits: u8) -> Vec<u8> {
 
 impl Site {
     /// Returns `None` if a file in a temporary directory cannot have this extended attribute.
-    fn with_attribute(name: &str) -> Option<Self> {
+    pub(super) fn with_attribute(name: &str) -> Option<Self> {
         let site = Self::new();
         if name == ACCESS && !netbelt_os::has_linux_calls() {
             skip("Linux (ACLs)");
@@ -32,17 +32,17 @@ impl Site {
         Some(site)
     }
 
-    fn set(&self, path: &str, name: &str, value: &[u8]) {
+    pub(super) fn set(&self, path: &str, name: &str, value: &[u8]) {
         setxattr(self.path(path), name, value, XattrFlags::empty()).unwrap();
     }
 
-    fn get(&self, path: &str, name: &str) -> Option<Vec<u8>> {
+    pub(super) fn get(&self, path: &str, name: &str) -> Option<Vec<u8>> {
         let mut value = [0; 100];
         getxattr(self.path(path), name, &mut value[..]).ok().map(|len| value[..len].to_vec())
     }
 
     /// Returns `USER:GROUP/MODE` for each of the `paths` in `dir`.
-    fn rights(&self, dir: &str, paths: &str) -> String {
+    pub(super) fn rights(&self, dir: &str, paths: &str) -> String {
         let of = |path| self.path(dir).join(path).symlink_metadata().unwrap();
         let text = |found: fs::Metadata| format!("{}:{}/{:o}", found.uid(), found.gid(), found.mode() & 0o7777);
         Vec::from_iter(paths.split(' ').map(of).map(text)).join(" ")
@@ -227,4 +227,81 @@ fn ordinary_user_keeps_the_inherited_group_of_a_web_root() {
     let before = site.rights("docs", ". d d/page");
     site.shell(&format!("{AS_OWNER} sh -ec './sync-peer once docs --with b --send-only; rm -r docs/*; ./sync-peer restore docs . --with b'"));
     assert_eq!(site.rights("docs", ". d d/page"), before);
+}
+
+#[test]
+fn failed_listing_keeps_the_owner_and_fails_each_run_until_it_works() {
+    let Some(site) = Site::with_attribute("user.note") else { return };
+    site.shell("mkdir -p docs/d; echo 1 | tee docs/a docs/other; chmod 660 docs/a docs/other; chmod 750 docs docs/d");
+    let is_root = rustix::process::geteuid().is_root();
+    if is_root {
+        site.shell("chown 4242:4343 docs docs/*");
+    }
+    site.set("docs/a", "user.note", b"kept");
+    let docs = site.path("docs").canonicalize().unwrap();
+    let paths = format!("-P {0} -P {0}/a -P {0}/d", docs.display());
+    let back_up = |fault| site.trace(&format!("{paths} -e inject={fault}"), "once docs --with host:b --send-only -q");
+    for _ in 0..2 {
+        let Some(result) = back_up("flistxattr:error=EIO") else { return };
+        result.expect(1).expect_stderr(&["a: cannot read its extended attributes: ", "d: cannot", "of 3 paths"]);
+    }
+    assert!(site.run("runs host/b").expect(0).stdout.contains("a: cannot read"));
+    site.run("restore out . --with host:b").expect(is_root.into()).expect_stderr(&["the backup could not read them"]);
+    let narrowed = site.rights("docs", ". a d").replace("/660", "/600").replace("/750", "/700");
+    assert_eq!(site.rights("out", ". a d other"), format!("{narrowed} {}", site.rights("docs", "other")));
+    assert_eq!(site.run("restore docs . --with host:b").expect(0).stdout, "");
+
+    site.run("once docs --with host:b --send-only").expect(0);
+    site.run("restore out . --with host:b").expect(0);
+    assert_eq!(
+        (site.rights("out", "a d"), site.get("out/a", "user.note").unwrap()),
+        (site.rights("docs", "a d"), b"kept".into())
+    );
+}
+
+#[test]
+fn disk_without_extended_attributes_is_no_failure() {
+    for error in ["EOPNOTSUPP", "ENODATA"] {
+        let site = Site::new();
+        site.shell("mkdir docs; echo 1 >docs/a; chmod 640 docs/a");
+        let fault = format!("--seccomp-bpf -e trace=flistxattr -e inject=flistxattr:error={error}");
+        for line in ["once docs --with b --send-only", "restore out . --with b"] {
+            let Some(result) = site.trace(&fault, line) else { return };
+            result.expect(0);
+        }
+        assert_eq!(site.rights("out", ". a"), site.rights("docs", ". a"));
+    }
+}
+
+#[test]
+fn ordinary_user_restores_under_a_new_login_without_an_option() {
+    let Some(site) = site_of_other_user() else { return };
+    if !has(&["unshare"]) || !Command::new("unshare").args(["-m", "true"]).output().is_ok_and(|it| it.status.success())
+    {
+        return skip("a mount namespace");
+    }
+    // Runs a command as the user `name`, on a machine with only the users in `others`, and these `groups`.
+    let as_user = |(name, user, group): (&str, u32, u32), groups: &str, line: &str| {
+        site.shell(&format!(
+            "echo {name}:x:{user}:{group}::/:/bin/sh | cat others - >passwd; printf '%s:\\n' {groups} >group; chown -R {user} b; \
+             unshare -m sh -ec 'mount --bind passwd /etc/passwd; mount --bind group /etc/group; \
+             setpriv --reuid={user} --regid={group} --init-groups env XDG_STATE_HOME=$PWD/own ./sync-peer {line} 2>&1'"
+        ))
+    };
+    site.shell("chmod 777 .; : >others; mkdir b; chown -R 4242:4242 docs; chgrp 4343 docs/gone; chmod 750 docs; chmod 660 docs/*");
+    as_user(("ada", 4242, 4242), "ada:x:4242 team:x:4343", "once docs --with b --send-only");
+    for (login, groups, expected) in [
+        (("lovelace", 4242, 4242), "lovelace:x:4242", "4242:4242/750 4242:4242/660 4242:4242/600"),
+        (("ada", 4244, 4244), "ada:x:4244", "4244:4244/750 4244:4244/660 4244:4244/600"),
+        (("lovelace", 4343, 4343), "lovelace:x:4343", "4343:4343/750 4343:4343/660 4343:4343/600"),
+        (("lovelace", 4242, 4242), "users:x:4242", "4242:4242/700 4242:4242/600 4242:4242/600"),
+    ] {
+        site.shell("rm -rf out");
+        let log = as_user(login, groups, "restore out . --with b");
+        assert_eq!(site.rights("out", ". a gone"), expected, "{log}");
+        assert!(log.contains("left out the group") && !log.contains("left out the owner"), "{log}");
+    }
+    site.shell("rm -r out; echo ada:x:4242:4242::/:/bin/sh >others");
+    let log = as_user(("ben", 4244, 4244), "ada:x:4242 ben:x:4244", "restore out . --with b");
+    assert!(log.contains("left out the owner") && site.rights("out", "a") == "4244:4244/600", "{log}");
 }

@@ -129,7 +129,7 @@ fn backup_expires_old_versions_and_restore_keeps_current_rules() {
     site.shell("mkdir docs; echo build >docs/.gitignore; echo 1 >docs/a");
     site.run(&format!("{BACKUP} --gitignore")).expect(0);
     site.shell("echo .env >>docs/.gitignore; rm docs/a");
-    assert_eq!(site.run("restore docs . --with web:docs").expect(0).stdout, "a\n");
+    assert_eq!(site.run("restore docs . --with web:docs").expect(1).expect_stderr(&[".gitignore: "]).stdout, "a\n");
     site.shell("rm docs/a");
     for (keep, code) in [("1h", 0), ("1ms", 1)] {
         site.run(&format!("{BACKUP} --gitignore --keep {keep}")).expect(0);

@@ -2,6 +2,7 @@
 
 use std::os::unix::fs::MetadataExt;
 
+use super::sudo::{AS_OWNER, site_of_other_user};
 use super::*;
 
 fn site_with_backup() -> Site {
@@ -38,14 +39,41 @@ fn synchronised_directory_restores_several_paths_after_a_dry_run() {
 }
 
 #[test]
-fn only_an_empty_directory_gets_the_mode_of_the_source() {
-    let site = site_with_backup();
-    site.shell("mkdir -m 755 empty used; : >used/other");
-    let mode = |dir: &str| {
-        site.run(&format!("restore {dir} a --with host:b")).expect(0);
-        site.path(dir).metadata().unwrap().mode() & 0o777
-    };
-    assert_eq!(["empty", "used"].map(mode), [0o750, 0o755]);
+fn file_with_other_rules_stays_and_fails_the_restore() {
+    let site = Site::new();
+    site.shell(
+        "mkdir -p docs/d; echo old | tee docs/a docs/.syncignore docs/d/.syncignore; chmod 644 docs/.syncignore",
+    );
+    site.run("once docs --with host:b --send-only").expect(0);
+    site.shell("rm docs/a; chmod 600 docs/.syncignore; echo secret >>docs/d/.syncignore");
+    for option in ["--dry-run", ""] {
+        let result = site.run(&format!("restore docs . --with host:b {option}"));
+        assert_eq!(result.expect(1).expect_stderr(&["d/.syncignore: it differs"]).stdout, ".syncignore\na\n");
+    }
+    assert_eq!(site.shell("cat docs/d/.syncignore"), "old secret");
+    assert_eq!(site.run("restore docs . d/.syncignore --with host:b").expect(0).stdout, "d/.syncignore\n");
+    assert_eq!(site.run("restore docs . --with host:b").expect(0).stdout, "");
+}
+
+/// The second thread could create its temporary file while the first one has made the directory writable.
+#[test]
+fn only_writable_directories_get_a_second_writer() {
+    let Some(site) = site_of_other_user() else { return };
+    site.shell(
+        "cd docs; mkdir closed open; for n in $(seq 20); do echo $n | tee closed/c$n open/o$n; done; chmod 555 closed",
+    );
+    site.back_up("");
+    site.shell("chown -R 65534 b");
+    if site.trace("-e trace=none", "--version").is_none() {
+        return;
+    }
+    for (dir, expected) in [("closed", false), ("open", true)] {
+        site.shell(&format!(
+            "strace -f -s 99 -o trace -e trace=openat {AS_OWNER} ./sync-peer restore out {dir} --with b"
+        ));
+        assert_eq!(fs::read_to_string(site.path("trace")).unwrap().contains(".2.tmp~"), expected, "{dir}");
+        site.shell(&format!("diff -r docs/{dir} out/{dir}"));
+    }
 }
 
 #[test]

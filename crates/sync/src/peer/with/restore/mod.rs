@@ -2,7 +2,7 @@
 //! this one need not be prepared.
 //!
 //! `listing` gets the versions, `owners` translates their ids, and `plan` compares them with the disk. `writer` receives the contents, and
-//! `placing` and `second_writer` put them into their directories.
+//! `placing` and `second_writer` put them into their directories. `top` treats the target directory itself.
 
 mod listing;
 mod owners;
@@ -10,10 +10,10 @@ mod placing;
 mod plan;
 mod second_writer;
 mod terms;
+mod top;
 mod writer;
 
 use std::collections::BTreeSet;
-use std::io;
 use std::path::Path;
 
 use tokio::io::BufReader;
@@ -21,19 +21,19 @@ use tokio::io::BufReader;
 use super::compression::Decompressing;
 use super::messages::{Form, QueryError, in_thread, receive_list, send_list};
 use super::side;
-use crate::folder::attributes::{Omitted, Wanted};
-use crate::folder::{Disk, FileSystem, IgnoreRules, is_absent};
+use crate::folder::{Disk, IgnoreRules, is_absent};
 use crate::merge::{Entry, RelPath};
 use crate::peer::add_rules::pinned;
 use crate::peer::backup::link::Link;
 use crate::peer::error::cannot;
-use crate::peer::past::size_of;
+use crate::peer::past::{OTHER_RULES, size_of};
 use crate::peer::status::Progress;
 use listing::Listing;
 use netbelt_base::ssh::Ssh;
 pub use owners::Owners;
-use plan::{Job, Version};
+use plan::{Job, Plan, Version};
 pub use terms::{Outcome, RestoreOptions, Selection};
+use top::Top;
 
 const OUTDATED: &str = "its last version has never arrived in the other directory, so an earlier one was used";
 
@@ -88,7 +88,7 @@ impl Restore<'_> {
             versions.dedup_by(|later, first| later.path == first.path);
         }
 
-        let is_empty = side::is_empty(root);
+        let change_of_top = Top::of(root, selections);
         if !options.is_dry {
             side::create(root, mode.map(|_| 0o700))?;
         }
@@ -100,7 +100,8 @@ impl Restore<'_> {
             |link: &Link| pinned(&link.home).is_ok_and(|lines| lines.iter().any(|it| it == IgnoreRules::INCLUDE_GIT));
         let uses_git = Link::of(root).iter().any(uses_git);
         let named = BTreeSet::from_iter(selections.iter().map(|selection| selection.path.clone()));
-        let (jobs, disk) = in_thread(move || Ok((plan::plan(disk.as_ref(), &named, versions, uses_git), disk))).await?;
+        let plan = move || Ok((plan::plan(disk.as_ref(), &named, versions, uses_git), disk));
+        let (Plan { jobs, other_rules }, disk) = in_thread(plan).await?;
         match disk.filter(|_| !options.is_dry) {
             None => {
                 listing::end_query(ssh).await?;
@@ -108,12 +109,13 @@ impl Restore<'_> {
                     .for_each(|job| report(&job.path, Outcome::Restored { kept: None, omitted: BTreeSet::new() }));
             }
             Some(disk) => {
-                if let Some(mode) = mode.filter(|_| is_empty) {
-                    report(&RelPath::root(), Outcome::Omitted(restore_top(&disk, mode, top.as_ref())));
+                if let Some((change, mode)) = change_of_top.zip(mode) {
+                    report(&RelPath::root(), Outcome::Omitted(change.restore(&disk, mode, top.as_ref())));
                 }
                 self.write(ssh, &disk, &jobs, &mut report).await?;
             }
         }
+        other_rules.iter().for_each(|path| report(path, Outcome::Failed(OTHER_RULES.to_owned())));
         outdated.iter().for_each(|path| report(path, Outcome::Failed(OUTDATED.to_owned())));
         Ok(())
     }
@@ -139,14 +141,4 @@ impl Restore<'_> {
         }
         Ok(writer.flush().map_err(cannot("flush", self.root))?)
     }
-}
-
-/// A disk without modes, or the directory of another user, must not stop the restore.
-fn restore_top(disk: &Disk, mode: u32, wanted: Option<&Wanted>) -> BTreeSet<Omitted> {
-    let root = RelPath::root();
-    let applied: io::Result<_> = match wanted {
-        Some(wanted) => disk.apply_to_directory(&root, mode, wanted),
-        None => disk.set_mode(&root, mode).map(|()| BTreeSet::new()),
-    };
-    applied.unwrap_or_else(|_| wanted.map(|_| Omitted::Owner).into_iter().collect())
 }

@@ -61,17 +61,26 @@ impl Job {
         content.filter(|content| self.entry.content() != Some(*content)).map(|content| (content, stat.size))
     }
 
+    /// Returns true if at most the mode, the time and the attributes differ.
+    fn has_data(&self, disk: &Disk) -> bool {
+        match &self.entry {
+            Entry::File { .. } => self.has_content(),
+            Entry::Directory { .. } => self.found.is_some_and(|(stat, _)| stat.kind == Kind::Directory),
+            Entry::Symlink { target } => disk.read_link(&self.path).is_ok_and(|found| found == *target),
+        }
+    }
+
     fn is_done(&self, disk: &Disk) -> bool {
         let Some((stat, _)) = self.found else { return false };
-        let has_entry = match &self.entry {
-            Entry::File { mode, mtime, .. } => self.has_content() && (stat.mode & 0o777, stat.mtime) == (*mode, *mtime),
-            Entry::Directory { mode } => stat.kind == Kind::Directory && stat.mode & 0o777 == *mode,
-            Entry::Symlink { target } => disk.read_link(&self.path).is_ok_and(|found| found == *target),
+        let has_status = match &self.entry {
+            Entry::File { mode, mtime, .. } => (stat.mode & 0o777, stat.mtime) == (*mode, *mtime),
+            Entry::Directory { mode } => stat.mode & 0o777 == *mode,
+            Entry::Symlink { .. } => true,
         };
         let is_met = |wanted: &Wanted| {
             disk.attributes(&self.path, stat.kind == Kind::Symlink).is_ok_and(|(_, it)| wanted.is_met_by(&it))
         };
-        has_entry && self.wanted.as_ref().is_none_or(is_met)
+        has_status && self.has_data(disk) && self.wanted.as_ref().is_none_or(is_met)
     }
 
     /// A change in place would also reach the other names of a file, and a program that has it open could use its new privileges.
@@ -82,11 +91,19 @@ impl Job {
     }
 }
 
-/// Returns a job for each version from which the disk differs. `uses_git` is true if a backup of the directory has `--gitignore`.
-pub(super) fn plan(disk: Option<&Disk>, named: &BTreeSet<RelPath>, versions: Vec<Version>, uses_git: bool) -> Vec<Job> {
+pub(super) struct Plan {
+    /// One for each version from which the disk differs.
+    pub(super) jobs: Vec<Job>,
+    /// The files with rules that differ, and stay.
+    pub(super) other_rules: Vec<RelPath>,
+}
+
+/// `uses_git` is true if a backup of the directory has `--gitignore`.
+pub(super) fn plan(disk: Option<&Disk>, named: &BTreeSet<RelPath>, versions: Vec<Version>, uses_git: bool) -> Plan {
     let (rules, _) = disk.and_then(|disk| IgnoreRules::read(disk).ok()).unwrap_or_default();
-    let has_rules = |path: &RelPath| !rules.levels_of(path).is_empty() || uses_git && IgnoreRules::may_be_at(path);
+    let has_rules = |path: &RelPath| !rules.levels_of(path).is_empty() || (uses_git && IgnoreRules::may_be_at(path));
     let (mut missing, mut candidates, mut linked) = (None, Vec::new(), BTreeMap::new());
+    let mut other_rules = Vec::new();
     for Version { path, entry, wanted, file, is_parent } in versions {
         let disk = disk.filter(|_| missing.as_ref().is_none_or(|directory| !path.is_below(directory)));
         let look = |disk: &Disk| {
@@ -96,11 +113,16 @@ pub(super) fn plan(disk: Option<&Disk>, named: &BTreeSet<RelPath>, versions: Vec
         if disk.is_some() {
             missing = found.is_none().then(|| path.clone());
         }
-        // Older rules would release ignored files.
-        if found.is_some() && (is_parent || !named.contains(&path) && has_rules(&path)) {
+        if found.is_some() && is_parent {
             continue;
         }
         let mut job = Job { path, entry, wanted, found, method: Method::InPlace };
+        // Older rules would release ignored files.
+        let is_protected = found.is_some() && !named.contains(&job.path) && has_rules(&job.path);
+        if is_protected && disk.is_some_and(|disk| !job.has_data(disk)) {
+            other_rules.push(job.path);
+            continue;
+        }
         job.method = if job.needs_new_file() { Method::Download } else { Method::InPlace };
         let file = file.filter(|_| job.entry.content().is_some());
         // Two files of the source must not stay one.
@@ -115,7 +137,7 @@ pub(super) fn plan(disk: Option<&Disk>, named: &BTreeSet<RelPath>, versions: Vec
             candidates.push(Candidate { job, file, is_done });
         }
     }
-    link(candidates)
+    Plan { jobs: link(candidates), other_rules }
 }
 
 struct Candidate {
