@@ -30,11 +30,7 @@ const WITHHELD_PREFIXES: [&[u8]; 6] = [
 const MAX_XATTR_BYTES: usize = 64 * 1024;
 
 /// The error for an extended attribute that a file lacks.
-#[cfg(target_os = "linux")]
-pub const NO_ATTRIBUTE: Errno = Errno::NODATA;
-/// The error for an extended attribute that a file lacks.
-#[cfg(target_os = "macos")]
-pub const NO_ATTRIBUTE: Errno = Errno::NOATTR;
+pub const NO_ATTRIBUTE: Errno = native::NO_ATTRIBUTE;
 
 /// Copies the owner and the extended attributes, which include the ACL on Linux. Ignores errors such as missing permissions.
 pub fn copy_attributes(old: &File, new: &File) {

@@ -4,6 +4,9 @@ use std::io;
 use std::os::fd::AsFd;
 
 use nix::sys::statfs::fstatfs;
+use rustix::io::Errno;
+
+pub(super) const NO_ATTRIBUTE: Errno = Errno::NOATTR;
 
 /// macOS 13 reports FAT and exFAT as `lifs`.
 pub(super) fn lacks_modes(directory: impl AsFd, _mode: u32) -> io::Result<bool> {

@@ -10,12 +10,15 @@ use tokio::sync::oneshot;
 
 use super::device_names::{format_time, short_id};
 use super::error::Error;
-use super::past::OTHER_RULES;
 use super::paths::{path_event, path_of};
 use super::status::SyncStatus;
 use crate::folder::{Disk, IgnoreRules};
 use crate::merge::{ContentId, Entry, Event, EventId, History, Moment, RelPath, WallTime};
 use crate::sync::{EarlierChanges, Engine, Keep, Notice};
+
+/// The reason why a restore leaves a file as it is.
+pub(super) const OTHER_RULES: &str =
+    "it differs, but stays, because its older rules could release ignored files: name it to restore it";
 
 /// A request that a command sends to the running `sync-peer` over the control socket. That process may be of the previous release.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -4,6 +4,9 @@ use std::io;
 use std::os::fd::AsFd;
 
 use rustix::fs::{fstatfs, fsync, syncfs};
+use rustix::io::Errno;
+
+pub(crate) const NO_ATTRIBUTE: Errno = Errno::NODATA;
 
 /// File system types from `linux/magic.h`.
 const FAT: u64 = 0x4d44;
