@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use netbelt_sync::peer::Error;
 use netbelt_sync::peer::add_rules::{add_rules, is_in_work_tree, pinned, put_on_standby};
+use netbelt_sync::peer::backup::Gaps;
 use netbelt_sync::peer::connect::{Connections, Miss};
 use netbelt_sync::peer::device_names::DeviceNames;
 use netbelt_sync::peer::discover::discover;
@@ -192,14 +193,19 @@ async fn synchronise_one(
     let rules = partner.as_ref().map_or(rules, |partner| partner.rules().to_vec());
     let omitted = partner.as_ref().and_then(with::omitted_options);
     omitted.iter().filter(|_| once.is_none()).for_each(|text| printer.print(&Event::Warning(text)));
-    let finish = |peer: String| match omitted.filter(|_| once.is_some()) {
-        Some(why) => Err(Failure::new(Kind::No, why)),
-        None => print_result(peer),
+    let mut copies = partner.as_ref().and_then(|partner| partner.omitted_copies.text());
+    let finish = |peer: String, copies: Option<String>| {
+        let faults: Vec<_> = omitted.into_iter().chain(copies).collect();
+        if once.is_none() || faults.is_empty() {
+            print_result(peer)
+        } else {
+            Err(Failure::new(Kind::No, faults.join("\n")))
+        }
     };
     if let Some(unchanged) = partner.as_ref().and_then(|partner| partner.unchanged) {
         announce(&run, &home, None, is_plain, ready_output)?;
         report_unchanged(unchanged, printer);
-        return finish(name_of_peers(&run, &home, &SyncStatus::default()));
+        return finish(name_of_peers(&run, &home, &SyncStatus::default()), copies);
     }
     // Only the user decides to log in to a host, so the command is named, and not run.
     let commands = (once.is_some() && partner.is_none() && run.peer.is_empty()).then(|| advice::once(&run, &home));
@@ -307,7 +313,10 @@ async fn synchronise_one(
     let result = if run.send_only && once.is_some() && has_ended {
         let recorded = tokio::select! {
             () = stop.cancelled() => Ok(()),
-            recorded = end_run(&worker, result.is_ok()) => recorded,
+            recorded = end_run(&worker, result.is_ok()) => recorded.and_then(|gaps| {
+                copies = gaps.copies.text();
+                check_attributes(&gaps)
+            }),
             failure = &mut link_failure => Err(failure),
             () = crate::tools::at(deadline) => Err(Failure::new(Kind::Deadline, LATE)),
         };
@@ -333,8 +342,10 @@ async fn synchronise_one(
     };
     let (closed, ()) = tokio::join!(closed, worker.stop());
     bar.clear();
-    closed.and(result)?;
-    if stop.is_cancelled() { Ok(()) } else { finish(peers) }
+    if let Err(failure) = closed.and(result) {
+        return Err(failure.remedy(copies.map(|text| format!("\n{text}")).unwrap_or_default()));
+    }
+    if stop.is_cancelled() { Ok(()) } else { finish(peers, copies) }
 }
 
 /// Prints the ready line. Without a port, its address is the directory of `--with`.
@@ -359,13 +370,16 @@ fn name_of_peers(run: &Run, home: &Home, now: &SyncStatus) -> String {
     reached.map(|id| name(id).unwrap_or_else(|| format!("{id:.8}"))).collect::<Vec<_>>().join(" and ")
 }
 
-async fn end_run(worker: &Worker, is_complete: bool) -> Result<(), Failure> {
+async fn end_run(worker: &Worker, is_complete: bool) -> Result<Gaps, Failure> {
     let lost =
         || Failure::new(Kind::Unreachable, "the connection was lost before the backup had recorded the run: repeat it");
     let recorded = worker.end_run(is_complete).await.ok_or_else(lost)?;
-    let unread = recorded.map_err(|why| Failure::new(Kind::No, format!("cannot record the run: {why}")))?;
-    if unread > 0 {
-        let paths = crate::tools::counted(unread, "path");
+    recorded.map_err(|why| Failure::new(Kind::No, format!("cannot record the run: {why}")))
+}
+
+fn check_attributes(gaps: &Gaps) -> Result<(), Failure> {
+    if gaps.unread > 0 {
+        let paths = crate::tools::counted(gaps.unread, "path");
         return Err(Failure::new(Kind::No, format!("the backup lacks the ACLs and extended attributes of {paths}")));
     }
     Ok(())

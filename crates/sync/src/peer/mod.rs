@@ -6,6 +6,7 @@
 //! - `with` sets up and connects a peer through ssh.
 //! - `backup` has the state of a backup's link, its limits and its runs.
 //! - `at_rest` finds out without an engine that two directories are in sync.
+//! - `add_rules` stores the rules of options, and `exclusions` translates those of restic and rsync.
 //! - `calendar` protects the old versions from a wrong clock.
 //! - `control` carries a `request` from another process, and returns the `status`.
 //! - `survey` describes a directory without changing it, and `compare` predicts the synchronisation of two.
@@ -26,6 +27,7 @@ pub mod device_names;
 pub mod discover;
 pub mod engine;
 mod error;
+pub mod exclusions;
 mod framing;
 mod heap;
 pub mod home;

@@ -13,6 +13,7 @@ use tracing::Span;
 
 use super::add_rules::{pin, review_standby};
 use super::at_rest;
+use super::backup::Gaps;
 use super::backup::limits::{self, Limits};
 use super::backup::link::Link;
 use super::backup::omissions::Census;
@@ -212,9 +213,8 @@ impl Worker {
         all
     }
 
-    /// Waits until the backup has recorded the run of `once --send-only`. Returns the number of paths whose extended
-    /// attributes it lacks, or `None` if the connection has ended before.
-    pub async fn end_run(&self, is_complete: bool) -> Option<Result<u64, String>> {
+    /// Waits until the backup has recorded the run of `once --send-only`. Returns `None` if the connection has ended before.
+    pub async fn end_run(&self, is_complete: bool) -> Option<Result<Gaps, String>> {
         let (reply_to, answer) = oneshot::channel();
         self.to_engine.send(Input::EndRun { is_complete, reply_to }).ok()?;
         answer.await.ok()

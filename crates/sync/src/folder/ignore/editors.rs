@@ -59,6 +59,11 @@ pub(super) fn originals(name: &[u8], is_directory: bool) -> Vec<Vec<u8>> {
     all
 }
 
+/// Returns true for the name of a copy that people make to keep. The other copies come and go.
+pub(super) fn is_lasting(name: &[u8]) -> bool {
+    name.ends_with(b".bak") || name.ends_with(b".orig")
+}
+
 /// If `path` is in a copy of a directory, returns the offset of that directory's name, and the path in the original.
 pub(super) fn in_original_directory(path: &[u8]) -> Option<(usize, Vec<u8>)> {
     let (parent, name) = path.split_at(memchr::memrchr(b'/', path).filter(|_| path.contains(&b'~'))?);

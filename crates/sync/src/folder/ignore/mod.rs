@@ -22,5 +22,6 @@ mod text;
 
 pub(crate) use link::LinkRules;
 pub use matching::IgnoreRules;
-pub(crate) use matching::{Level, RuleFile, is_in_repository};
+pub(crate) use matching::{Level, Reason, RuleFile, is_in_repository};
 pub(crate) use read::{Unreadable, remember, remembered};
+pub(crate) use text::matches_name;

@@ -1,6 +1,6 @@
 //! Reads ignore files from a disk, and keeps a record of the rules in force in `.sync`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::matching::{IgnoreRules, Level, RuleFile, Skips};
+use super::matching::{IgnoreRules, Level, Reason, RuleFile, Skips};
 use super::text::{self, MAX_FILE_BYTES};
 use super::{editors, foreign};
 use crate::folder::{FailedEntry, FileSystem, Kind, Listing, Stat, is_absent};
@@ -47,7 +47,7 @@ impl IgnoreRules {
     pub(crate) fn walk<F: FileSystem>(
         disk: &F,
         pinned: Option<&[String]>,
-        mut visit: impl FnMut(&RelPath, Result<&Stat, (&str, &Path)>),
+        mut visit: impl FnMut(&RelPath, Result<&Stat, Reason<'_>>),
     ) -> io::Result<(Self, bool)> {
         let mut is_complete = true;
         let (mut rules, remembered) = (Self::default(), remembered(disk)?);
@@ -60,7 +60,7 @@ impl IgnoreRules {
             for _ in names.extract_if(.., |(name, _)| hides_private && **name == *PRIVATE) {
                 let path = directory.with_suffix(if directory.is_root() { b".sync" } else { b"/.sync" });
                 if disk.is_source() && is_of_other_program(disk, &path) {
-                    visit(&path, Err((".sync", Path::new("sync-peer itself"))));
+                    visit(&path, Err(Reason::new(".sync", Path::new("sync-peer itself"))));
                 }
             }
             let paths = names.iter().filter_map(|(name, stat)| Some((directory.join(name).ok()?, stat)));
@@ -78,12 +78,12 @@ impl IgnoreRules {
             }
             for (path, stat) in paths {
                 let is_directory = stat.kind == Kind::Directory;
-                let why = rules.why(&path, is_directory);
+                let why = rules.reason(&path, is_directory);
                 visit(&path, why.map_or(Ok(stat), Err));
                 open.extend((is_directory && why.is_none()).then_some(path));
             }
             for FailedEntry { path, may_be_directory, .. } in failed {
-                match rules.why(&path, may_be_directory) {
+                match rules.reason(&path, may_be_directory) {
                     Some(why) => visit(&path, Err(why)),
                     None => is_complete = false,
                 }
@@ -105,9 +105,16 @@ impl IgnoreRules {
                 return Err(io::Error::other(format!("it is not a regular file; {remedy}")));
             }
         };
-        let addition = missing_lines(&text, lines);
-        if !addition.is_empty() && text.contains(&0) {
+        let missing = missing_lines(&text, lines);
+        if missing.is_empty() {
+            return Ok(Vec::new());
+        }
+        if text.contains(&0) {
             return Err(io::Error::other("it is not text in UTF-8: convert it, or add the rules with an editor"));
+        }
+        let addition = continuation(&text, &with_later_negations(&text, lines, missing));
+        if (text.len() + addition.len()) as u64 > MAX_FILE_BYTES {
+            return Err(io::Error::other("it would exceed 256 KiB: use fewer rules, or start their paths with /"));
         }
         Ok(addition)
     }
@@ -195,7 +202,8 @@ impl Level {
         if !lines.is_empty() {
             let old = self.files.extract_if(.., |file| *file.path() == main).next();
             let text = old.as_ref().map_or(&[][..], |old| old.text());
-            self.files.insert(0, RuleFile::new(main, [text, &missing_lines(text, &lines)].concat()));
+            self.files
+                .insert(0, RuleFile::new(main, [text, &continuation(text, &missing_lines(text, &lines))].concat()));
         }
     }
 }
@@ -212,18 +220,50 @@ fn is_of_other_program(disk: &impl FileSystem, path: &RelPath) -> bool {
     marker.is_some_and(|marker| marker.metadata().is_err_and(|error| is_absent(&error)))
 }
 
-/// Returns the bytes with which `text` must continue to have all `lines` in force.
-fn missing_lines(text: &[u8], lines: &[String]) -> Vec<u8> {
-    let is_missing = |line: &&String| {
+/// Returns those `lines` that are not in force in `text`.
+fn missing_lines<'a>(text: &[u8], lines: &'a [String]) -> Vec<&'a String> {
+    let (stored, given) = (last_places(text::lines(text)), last_places(lines.iter().map(String::as_bytes)));
+    let mut missing = Vec::new();
+    for line in lines {
         let opposite = line.strip_prefix('!').map_or_else(|| format!("!{line}"), str::to_owned);
-        let mut both = text::lines(text).filter(|other| [line.as_bytes(), opposite.as_bytes()].contains(other));
-        both.next_back() != Some(line.as_bytes())
-    };
-    let mut missing: Vec<_> = lines.iter().filter(is_missing).flat_map(|line| line.bytes().chain(*b"\n")).collect();
-    if !missing.is_empty() && text.last().is_some_and(|last| *last != b'\n') {
-        missing.insert(0, b'\n');
+        let decides = |places: &BTreeMap<&[u8], usize>| places.get(line.as_bytes()) > places.get(opposite.as_bytes());
+        // Appended alone, such a negation would send what the later rule keeps out.
+        let is_overridden = line.starts_with('!') && !decides(&given);
+        if !decides(&stored) && !is_overridden {
+            missing.push(line);
+        }
     }
     missing
+}
+
+/// Returns the last index of each line.
+fn last_places<'a>(lines: impl Iterator<Item = &'a [u8]>) -> BTreeMap<&'a [u8], usize> {
+    let mut places = BTreeMap::new();
+    places.extend(lines.zip(0..));
+    places
+}
+
+/// An appended rule would override the stored negations that follow it in `lines`, so this repeats the lines from the first of them. It
+/// does so only if `text` ends with those lines, because they must not override a rule that the user has added.
+fn with_later_negations<'a>(text: &[u8], lines: &'a [String], mut missing: Vec<&'a String>) -> Vec<&'a String> {
+    let later = lines.iter().skip_while(|line| !missing.contains(line));
+    let tail: Vec<_> = later.skip_while(|line| !line.starts_with('!')).collect();
+    let mut stored = text::lines(text).rev().filter(|line| !line.is_empty());
+    let mut expected = tail.iter().rev().filter(|line| !missing.contains(line));
+    if expected.all(|line| stored.next() == Some(line.as_bytes())) {
+        missing.retain(|line| !tail.contains(line));
+        missing.extend(tail);
+    }
+    missing
+}
+
+/// Returns the bytes with which `text` must continue to end with `lines`.
+fn continuation(text: &[u8], lines: &[&String]) -> Vec<u8> {
+    let mut bytes: Vec<_> = lines.iter().flat_map(|line| line.bytes().chain(*b"\n")).collect();
+    if !bytes.is_empty() && text.last().is_some_and(|last| *last != b'\n') {
+        bytes.insert(0, b'\n');
+    }
+    bytes
 }
 
 /// Adds the file at `main` to the level, and those `candidates` that are its conflict copies. Returns the first unreadable file.

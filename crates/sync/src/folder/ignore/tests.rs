@@ -118,6 +118,19 @@ fn included_files_of_git_apply_at_every_depth_and_yield_to_own_rules() {
 }
 
 #[test]
+fn addition_keeps_the_order_of_negations_unless_the_user_has_edited_the_end() {
+    let addition = |text: &str, lines: &str| {
+        let lines = Vec::from_iter(lines.split(' ').map(str::to_owned));
+        let disk = disk_with(&[(".syncignore", text.as_bytes())]);
+        IgnoreRules::addition(&disk, &path(".syncignore"), &lines).map(|bytes| String::from_utf8(bytes).unwrap())
+    };
+    assert_eq!(addition("a\n!b\nc\n", "a new !b c").unwrap(), "new\n!b\nc\n");
+    assert_eq!(addition("a\n!b\nc\nsecret\n", "a new !b c").unwrap(), "new\n");
+    assert_eq!(addition("!a\na\n", "!a a").unwrap(), "");
+    assert!(addition(&"#".repeat(256 << 10), "a").unwrap_err().to_string().contains("256 KiB"));
+}
+
+#[test]
 fn addition_has_the_lines_that_are_not_in_force() {
     let addition = |text: &[u8]| {
         let addition = IgnoreRules::addition(

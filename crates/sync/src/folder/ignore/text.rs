@@ -104,6 +104,11 @@ impl Rule {
     }
 }
 
+/// Returns true if `pattern`, which has no slash, matches a directory of that `name`.
+pub(crate) fn matches_name(pattern: &str, name: &[u8]) -> bool {
+    Rule::new(format!("/{pattern}").as_bytes()).is_some_and(|rule| rule.matches(name, true))
+}
+
 pub(super) fn parse(text: &[u8]) -> Vec<Rule> {
     let mut rules = Vec::new();
     for line in text.split(|byte| *byte == b'\n') {

@@ -3,6 +3,7 @@
 //! - `link` keeps the log, the index and the lock of each link outside the source. That state is only a cache.
 //! - `identity`, `limits` and `runs` are what the backup itself stores. `omissions` and `attributes` are part of a run.
 //! - `recorder` runs beside both engines, and turns the end of a run into its record.
+//! - `omitted_copies` names the files that no rule of their own keeps out.
 //! - `privacy` closes the backup to other users.
 //! - `origin` finds the right state for a command that names a source, and `kept` checks the versions of the runs.
 
@@ -12,7 +13,10 @@ pub mod kept;
 pub mod limits;
 pub mod link;
 pub mod omissions;
+pub mod omitted_copies;
 pub mod origin;
 mod privacy;
 pub(super) mod recorder;
 pub mod runs;
+
+pub use recorder::Gaps;

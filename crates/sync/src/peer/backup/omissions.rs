@@ -5,7 +5,8 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::folder::IgnoreRules;
+use super::omitted_copies::OmittedCopies;
+use crate::folder::{IgnoreRules, Reason};
 use crate::merge::{RelPath, WallTime};
 use crate::peer::clock::wall_time;
 use crate::peer::error::Error;
@@ -72,12 +73,17 @@ pub struct Census {
     pub(in crate::peer) began: WallTime,
     pub(in crate::peer) walk: Walk,
     pub(in crate::peer) omissions: Omissions,
+    pub(in crate::peer) copies: OmittedCopies,
 }
 
 impl Census {
     pub(in crate::peer) fn of(home: &Home, pinned: &[String]) -> Result<Self, Error> {
         let (began, mut omissions) = (wall_time(), Omissions::default());
-        let walk = Walk::of(&home.disk()?, pinned, |path, rule, file| {
+        let mut copies = OmittedCopies::default();
+        let walk = Walk::of(&home.disk()?, pinned, |path, Reason { rule, file, is_lasting_copy }| {
+            if is_lasting_copy {
+                copies.add(path, rule);
+            }
             let is_default =
                 file == Path::new(".git") || file.ends_with(".sync/ignore") && IgnoreRules::is_default_of_backup(rule);
             if file == Path::new(".syncignore") && pinned.iter().any(|line| line == rule) {
@@ -87,6 +93,6 @@ impl Census {
             }
         });
         omissions.hash_of_rules = walk.hash_of_rules();
-        Ok(Self { began, walk, omissions })
+        Ok(Self { began, walk, omissions, copies })
     }
 }

@@ -1,12 +1,11 @@
 //! Condenses all that a scan compares into one value.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use crate::folder::attributes::FileKey;
-use crate::folder::{FileSystem, IgnoreRules, Kind, Stat};
+use crate::folder::{FileSystem, IgnoreRules, Kind, Reason, Stat};
 use crate::merge::{RelPath, WallTime};
 use crate::sync::Engine;
 use crate::sync::index::Stamp;
@@ -36,16 +35,16 @@ pub(crate) struct Walk {
 }
 
 impl Walk {
-    /// Passes each ignored path to `on_ignored`, with its rule and the file of that rule.
+    /// Passes each ignored path to `on_ignored`.
     pub(crate) fn of(
         disk: &impl FileSystem,
         pinned: &[String],
-        mut on_ignored: impl FnMut(&RelPath, &str, &Path),
+        mut on_ignored: impl FnMut(&RelPath, Reason<'_>),
     ) -> Self {
         let mut sums = ByDirectory::default();
         let mut walk = Self::default();
         let walked = IgnoreRules::walk(disk, Some(pinned), |path, found| match found {
-            Err((rule, file)) => on_ignored(path, rule, file),
+            Err(reason) => on_ignored(path, reason),
             Ok(stat) => {
                 walk.ctimes.extend((stat.kind == Kind::File).then_some(stat.ctime));
                 match stat.kind {

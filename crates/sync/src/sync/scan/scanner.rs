@@ -38,6 +38,8 @@ const MAX_ONE_STEP_SIZE: u64 = 1 << 20;
 const BYTES_PER_STEP: usize = 4 << 20;
 /// Time for which the steps of a scan share what they know about the spelling of parent directories.
 const SPELLING_LIFE: Duration = Duration::from_millis(10);
+/// Beyond this number, a running backup names a new copy only with its next change of rules.
+const MAX_OMITTED_COPIES: usize = 1000;
 
 pub(in crate::sync) struct Hashing<F: FileSystem> {
     path: RelPath,
@@ -63,6 +65,8 @@ pub(in crate::sync) struct Scanner<F: FileSystem> {
     pub(in crate::sync) unchanged: BTreeSet<RelPath>,
     /// The rules that have matched a path of a source, each with its file.
     pub(in crate::sync) applied_rules: BTreeSet<(String, PathBuf)>,
+    /// The `.bak` and `.orig` files of a source that were ignored for their originals.
+    pub(in crate::sync) omitted_copies: BTreeSet<RelPath>,
     pub(in crate::sync) forget_names_at: Time,
     /// Set until a narrow search has listed all directories.
     pub(in crate::sync) narrow: Option<Narrow>,
@@ -79,6 +83,7 @@ impl<F: FileSystem> Default for Scanner<F> {
             has_listed: false,
             unchanged,
             applied_rules,
+            omitted_copies: BTreeSet::new(),
             forget_names_at: Time::ZERO,
             narrow: None,
         }
@@ -282,9 +287,12 @@ impl<F: FileSystem> Scanner<F> {
 
     fn note_rule(&mut self, shared: &Shared<F>, path: &RelPath, is_directory: bool) {
         if shared.is_source
-            && let Some((rule, file)) = shared.rules.in_force().why(path, is_directory)
+            && let Some(reason) = shared.rules.in_force().reason(path, is_directory)
         {
-            self.applied_rules.insert((rule.to_owned(), file.to_owned()));
+            self.applied_rules.insert((reason.rule.to_owned(), reason.file.to_owned()));
+            if reason.is_lasting_copy && self.omitted_copies.len() < MAX_OMITTED_COPIES {
+                self.omitted_copies.insert(path.clone());
+            }
         }
     }
 

@@ -38,9 +38,9 @@ impl<F: FileSystem> Engine<F> {
         })
     }
 
-    /// Returns a number that grows when the rules of a source change, or when a further rule matches.
+    /// Returns a number that grows when the rules of a source change, or when a further rule matches or a further copy is omitted.
     pub(crate) fn omissions_version(&self) -> u64 {
-        self.shared.rules.version() + self.scanner.applied_rules.len() as u64
+        self.shared.rules.version() + (self.scanner.applied_rules.len() + self.scanner.omitted_copies.len()) as u64
     }
 
     /// Returns the files whose last version has not arrived, each with the version that is here instead.
