@@ -97,7 +97,7 @@ group_lints() {
     ! can_run mypy || set -- "$@" 'mypy --strict --ignore-missing-imports --cache-dir /dev/null benches/backup.py benches/commands.py \
         benches/floating_address.py benches/libtorrent_node.py benches/memory.py benches/network.py benches/soak.py benches/store.py \
         scripts/*.py scripts/*/*.py' \
-        'mypy --strict --cache-dir /dev/null tests/etcd/processes.py tests/lives/*.py'
+        'mypy --strict --cache-dir /dev/null tests/etcd/processes.py tests/exclusions.py tests/lives/*.py'
     ! can_run python3 || scripts/generate/chart.py | cmp - docs/pictures/ratios.svg ||
         fail "the chart is outdated: run scripts/generate/chart.py >docs/pictures/ratios.svg"
     ! can_run cargo-deny || set -- "$@" 'cargo deny --locked check licenses bans sources'
@@ -177,7 +177,9 @@ group_lives() {
     tests/lives/run.sh "$NETBELT_BIN" --minutes 4 || failed=1
     tests/lives/run.sh "$NETBELT_BIN" --home --minutes 2 || failed=1
     tests/lives/run.sh "$NETBELT_BIN" --rounds --lives 2 ${NETBELT_PREVIOUS:+--previous "$NETBELT_PREVIOUS"} || failed=1
+    tests/exclusions.py "$NETBELT_BIN" || failed=1
     if [ -n "${NETBELT_PREVIOUS:-}" ]; then
+        tests/exclusions.py "$NETBELT_BIN" --sets 50 --previous "$NETBELT_PREVIOUS" || failed=1
         tests/upgrade.py "$NETBELT_PREVIOUS" "$NETBELT_BIN" || failed=1
         tests/lives/run.sh "$NETBELT_BIN" --minutes 1 --previous "$NETBELT_PREVIOUS" || failed=1
         tests/lives/run.sh "$NETBELT_BIN" --home --lives 2 --previous "$NETBELT_PREVIOUS" || failed=1
