@@ -78,7 +78,19 @@ pub(super) fn review_standby(home: &Home, pinned: &[String]) -> Result<(), Error
 /// Appends those `lines` that are not in force yet. A mirror needs `is_local`, because it would revert its `.syncignore`.
 pub fn add_rules(root: &Path, lines: &[String], is_local: bool) -> Result<(), Error> {
     let file = if is_local { RelPath::private(IgnoreRules::LOCAL_FILE) } else { shared_file() };
-    let (addition, path) = (addition(root, &file, lines)?, root.join(file.to_string()));
+    if !is_local && !lines.is_empty() && !root.join(file.to_string()).exists() {
+        // The rules on standby apply only while the file is missing, so a new file without them would end them.
+        let disk = Disk::open(root).map_err(cannot("open", root))?;
+        let standby =
+            IgnoreRules::stored(&disk, IgnoreRules::STANDBY_FILE).map_err(cannot("read the rules of", root))?;
+        append(root, &file, &standby)?;
+    }
+    append(root, &file, lines)
+}
+
+fn append(root: &Path, file: &RelPath, lines: &[String]) -> Result<(), Error> {
+    let addition = addition(root, file, lines)?;
+    let path = root.join(file.to_string());
     if addition.is_empty() {
         return Ok(());
     }

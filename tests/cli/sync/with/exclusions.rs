@@ -89,6 +89,16 @@ fn wider_exclusion_of_a_peer_spares_stored_negations_and_later_rules() {
     }
 }
 
+/// `git stash -u` removes an untracked `.syncignore`.
+#[test]
+fn new_line_keeps_the_stored_rules_while_their_file_is_missing() {
+    let site = site_with(".git/HEAD .env build/out a");
+    site.run("once docs --with b --ignore .git --ignore .env --ignore build/out").expect(0);
+    site.shell("rm docs/.syncignore");
+    site.run("once docs --with b --ignore .git --exclude build/out").expect(0);
+    assert_eq!(site.files("b"), ".syncignore a");
+}
+
 #[test]
 fn backup_fails_for_a_dump_beside_an_excluded_file_until_a_rule_decides() {
     let site = site_with("shop.db shop.db~ shop.db.tmp notes.bak");
