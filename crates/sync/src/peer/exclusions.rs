@@ -24,7 +24,8 @@ pub fn without_sign(rule: &str) -> Option<String> {
 pub fn variable(pattern: &str) -> Option<&str> {
     let is_in_name = |char: char| char.is_ascii_alphanumeric() || char == '_';
     for (at, _) in pattern.match_indices('$') {
-        let (before, after) = (&pattern[..at], &pattern[at + 1..]);
+        let before = &pattern[..at];
+        let after = &pattern[at + 1..];
         if before.ends_with(['\\', '$']) || WINDOWS_NAMES.iter().any(|name| after.starts_with(name)) {
             continue;
         }
@@ -59,8 +60,32 @@ pub fn further_lines(line: &str, sources: &[PathBuf]) -> Vec<String> {
                 lines.extend(pattern.remainders(Path::new(name)));
             }
         }
+        for source in sources {
+            for further in below_spelled_source(&reading, source) {
+                if !lines.contains(&further) {
+                    lines.push(further);
+                }
+            }
+        }
         if reading != line {
             lines.push(reading);
+        }
+    }
+    lines
+}
+
+/// Returns the lines for the rest of a relative `pattern` that begins with the last names of `source`, as `home/ada/.ssh` does.
+pub fn below_spelled_source(pattern: &str, source: &Path) -> Vec<String> {
+    if pattern.starts_with('/') {
+        return Vec::new();
+    }
+    let pattern = Pattern::new(pattern);
+    let directories = names_of(source);
+    let mut lines = Vec::new();
+    for count in 1..pattern.names.len() {
+        let spelled: Vec<_> = pattern.names[..count].iter().map(|name| name.as_bytes()).collect();
+        if directories.ends_with(&spelled) && !pattern.covers_all_from(count) {
+            lines.push(pattern.line_from(count));
         }
     }
     lines
@@ -81,9 +106,12 @@ pub fn with_real_start(pattern: &str, source: &Path) -> Option<String> {
 
 /// Returns `line`, and the patterns for rsync's reading of `a**b`, in which the stars also match slashes.
 fn readings(line: &str) -> Vec<String> {
-    let (mut heads, mut done, mut spans) = (vec![String::new()], 0, 0);
+    let mut heads = vec![String::new()];
+    let mut done = 0;
+    let mut spans = 0;
     while let Some(start) = line[done..].find("**").map(|at| done + at) {
-        let (before, after) = (&line[..start], line[start..].trim_start_matches('*'));
+        let before = &line[..start];
+        let after = line[start..].trim_start_matches('*');
         let end = line.len() - after.len();
         let is_at_edge = before.is_empty() || after.is_empty() || after == "/";
         let is_whole_name = before.ends_with('/') && after.starts_with('/');

@@ -11,12 +11,13 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use netbelt_base::text;
 use netbelt_sync::peer::add_rules::check_lines;
+use netbelt_sync::peer::compare::Direction;
 
 use crate::command::{Failure, escape};
 use crate::folder::IgnoreRules;
 use crate::tools::remedies::of_sync;
 pub(super) use given::join_signed_rules;
-use given::{CommandLine, Given};
+use given::{CommandLine, Given, Syntax};
 pub(super) use translate::Scope;
 use translate::{Line, Translator};
 
@@ -66,12 +67,37 @@ impl IgnoreOptions {
     }
 
     /// Returns the lines to pin for `dir`. The error names all rules that are refused.
-    pub(super) fn lines(&self, dir: &Path, scope: Scope<'_>) -> Result<Vec<String>, Failure> {
-        let (home, is_backup) = (std::env::home_dir(), scope == Scope::Backup);
-        let translator = Translator::new(dir, home.as_deref(), scope);
+    pub(super) fn lines(&self, dir: &Path, scope: Scope<'_>, direction: Direction) -> Result<Vec<String>, Failure> {
+        let home = std::env::home_dir();
+        let is_backup = direction == Direction::SendOnly;
+        let translator = Translator::new(dir, home.as_deref(), scope, direction);
         let mut refusals = Vec::new();
+        // The exclusions that begin with the name of the source.
+        let mut below_source = BTreeSet::new();
         let mut translate = |rule: &Given| {
-            translator.lines(rule).inspect_err(|why| refusals.push(format!("{rule} {why}"))).unwrap_or_default()
+            let lines =
+                translator.lines(rule).inspect_err(|why| refusals.push(format!("{rule} {why}"))).unwrap_or_default();
+            if rule.syntax == Syntax::Git {
+                return lines;
+            }
+            for line in &lines {
+                match line.text().strip_prefix('!') {
+                    // It would not bring back the files that such an exclusion matches at the top.
+                    Some(pattern) if !below_source.is_empty() => {
+                        if let Some(rest) = translator.below_source(pattern).first() {
+                            refusals.push(format!(
+                                "{rule} is a negation, which starts at the top of the source: write !{rest}, or !/{pattern} \
+                                 for a directory of that name"
+                            ));
+                        }
+                    }
+                    None if !translator.below_source(line.text()).is_empty() => {
+                        below_source.insert(line.text().to_owned());
+                    }
+                    Some(_) | None => {}
+                }
+            }
+            lines
         };
         let flags = [
             (is_backup, IgnoreRules::BACKUP),
@@ -98,8 +124,8 @@ impl IgnoreOptions {
             let heading = if refusals.len() > 1 { "some rules cannot be used:\n  " } else { "" };
             return Err(Failure::usage(escape::harmless(&format!("{heading}{}", refusals.join("\n  ")))));
         }
-        let own = lines.iter().filter(|line| matches!(line, Line::Own(_))).map(|line| line.text().to_owned());
-        check_lines(dir, &Vec::from_iter(own)).map_err(of_sync)?;
+        let own = lines.iter().filter(|line| matches!(line, Line::Own(text) if !below_source.contains(text)));
+        check_lines(dir, &Vec::from_iter(own.map(|line| line.text().to_owned()))).map_err(of_sync)?;
         let lines = without_negated(&lines);
         if serde_json::to_vec(&lines).expect("strings are JSON").len() > MAX_MESSAGE_BYTES {
             return Err(Failure::usage("the rules are too long: use fewer, or start their paths with /"));
@@ -110,7 +136,8 @@ impl IgnoreOptions {
 
 /// Omits an added line if a later line is its negation. In `.syncignore`, it would count as missing, and be appended after that negation.
 fn without_negated(lines: &[Line]) -> Vec<String> {
-    let (mut kept, mut negated) = (Vec::new(), BTreeSet::new());
+    let mut kept = Vec::new();
+    let mut negated = BTreeSet::new();
     for line in lines.iter().rev() {
         negated.extend(line.text().strip_prefix('!'));
         if matches!(line, Line::Own(_)) || !negated.contains(line.text()) {

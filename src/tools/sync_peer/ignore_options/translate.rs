@@ -2,6 +2,7 @@
 
 use std::path::{Component, Path, PathBuf};
 
+use netbelt_sync::peer::compare::Direction;
 use netbelt_sync::peer::exclusions;
 
 use super::given::{Given, Syntax, checked, trimmed};
@@ -9,10 +10,8 @@ use super::given::{Given, Syntax, checked, trimmed};
 /// The directories to which the rules apply.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::tools::sync_peer) enum Scope<'a> {
-    /// DIR and its running peers.
+    /// DIR and its running peers, or its backup.
     Directory,
-    /// DIR as the source of a backup.
-    Backup,
     /// DIR and the directory of `--with`, before the agent has sent its path.
     UnknownPartner,
     /// DIR and the directory of `--with`, at this absolute path.
@@ -55,19 +54,23 @@ pub(super) struct Translator<'a> {
     scope: Scope<'a>,
     /// `dir` without links.
     real: Option<PathBuf>,
-    /// The absolute paths of the directories that send files.
+    /// The absolute paths of the directories, for absolute rules.
+    places: Vec<PathBuf>,
+    /// Those of `places` that send files. A relative rule can begin with their names.
     sources: Vec<PathBuf>,
 }
 
 impl<'a> Translator<'a> {
-    pub(super) fn new(dir: &'a Path, home: Option<&'a Path>, scope: Scope<'a>) -> Self {
+    pub(super) fn new(dir: &'a Path, home: Option<&'a Path>, scope: Scope<'a>, direction: Direction) -> Self {
         let real = dir.canonicalize().ok();
-        let mut sources = Vec::from_iter(std::path::absolute(dir).ok().into_iter().chain(real.clone()));
+        let mut places = Vec::from_iter(std::path::absolute(dir).ok().into_iter().chain(real.clone()));
+        places.dedup();
+        let mut sources = if direction == Direction::ReceiveOnly { Vec::new() } else { places.clone() };
         if let Scope::Partner(other) = scope {
+            places.push(other.to_owned());
             sources.push(other.to_owned());
         }
-        sources.dedup();
-        Self { dir, home, scope, real, sources }
+        Self { dir, home, scope, real, places, sources }
     }
 
     /// The error continues a sentence about `rule`.
@@ -79,7 +82,8 @@ impl<'a> Translator<'a> {
         checked(&rule.text).map_err(invalid)?;
         let text = trimmed(&rule.text);
         if rule.syntax == Syntax::Git || text.starts_with('!') {
-            return Ok(vec![Line::Own(anchored(text, self.dir, self.home).map_err(Refusal::into_text)?)]);
+            let line = anchored(text, self.dir, self.home).map_err(|refusal| self.advise_negation(text, refusal))?;
+            return Ok(vec![Line::Own(line)]);
         }
         if let Some(pattern) = text.strip_prefix("+ ") {
             return Err(format!("is an inclusion of rsync: write !{pattern} after the rules that it overrides"));
@@ -101,6 +105,23 @@ impl<'a> Translator<'a> {
             lines.extend(spaced.iter().map(|line| Line::Added(line.text().to_owned())));
         }
         Ok(lines)
+    }
+
+    /// Returns the lines for the rest of `pattern`, if it begins with the name of a source.
+    pub(super) fn below_source(&self, pattern: &str) -> Vec<String> {
+        self.sources.iter().flat_map(|source| exclusions::below_spelled_source(pattern, source)).collect()
+    }
+
+    /// A negation gets no added line. If its wildcards lead into the directory, returns the spelling that works.
+    fn advise_negation(&self, rule: &str, refusal: Refusal) -> String {
+        if let Refusal::Outside(_) = refusal
+            && let Some(pattern) = rule.strip_prefix('!')
+            && let Ok(Some(path)) = absolute_path(pattern, self.home)
+            && let Some(line) = self.lines_below(&path.to_string_lossy()).first()
+        {
+            return format!("is a negation, which starts at the top of the source: write !{line}");
+        }
+        refusal.into_text()
     }
 
     fn exclusion(&self, pattern: &str) -> Result<Vec<Line>, String> {
@@ -131,7 +152,7 @@ impl<'a> Translator<'a> {
 
     /// Returns the lines for what the absolute `pattern` matches in any of the sources.
     fn lines_below(&self, pattern: &str) -> Vec<String> {
-        let mut lines: Vec<_> = self.sources.iter().flat_map(|at| exclusions::lines_below(pattern, at)).collect();
+        let mut lines: Vec<_> = self.places.iter().flat_map(|at| exclusions::lines_below(pattern, at)).collect();
         if let Some(real) = &self.real
             && let Some(resolved) = exclusions::with_real_start(pattern, real)
         {
@@ -167,9 +188,11 @@ fn absolute_path(pattern: &str, home: Option<&Path>) -> Result<Option<PathBuf>, 
 fn anchored(rule: &str, dir: &Path, home: Option<&Path>) -> Result<String, Refusal> {
     let (sign, pattern) = rule.split_at(usize::from(rule.starts_with('!')));
     let Some(path) = absolute_path(pattern, home)? else { return Ok(rule.to_owned()) };
-    let (is_from_top, shown) = (pattern.starts_with('/'), dir.display());
+    let is_from_top = pattern.starts_with('/');
+    let shown = dir.display();
     let relative = pattern.trim_start_matches('/');
-    let (absolute, real) = (std::path::absolute(dir).ok(), dir.canonicalize().ok());
+    let absolute = std::path::absolute(dir).ok();
+    let real = dir.canonicalize().ok();
     let is_dir = |at: &&Path| absolute.as_deref() == Some(*at) || real.is_some() && at.canonicalize().ok() == real;
     let Some(top) = path.ancestors().filter(is_dir).last() else {
         // `/target` and `/var/cache` are also rules for the top of `dir`.

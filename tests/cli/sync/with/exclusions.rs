@@ -64,6 +64,29 @@ fn pull_matches_absolute_rules_against_the_remote_path() {
     assert_eq!(site.files("stick"), "letter");
 }
 
+#[test]
+fn rule_may_begin_with_the_names_of_the_source_but_not_with_that_of_a_mirror() {
+    let site = Site::new();
+    save(&site.path("home/ada"), &[(".ssh/key", "1"), (".netrc", "1"), ("letter", "1")]);
+    site.run("once home/ada --with b --send-only --exclude home/ada/.ssh --exclude ada/.netrc").expect(0);
+    assert_eq!(site.files("b"), "letter");
+    site.run("once copy --with home/ada --receive-only --exclude copy/letter --exclude ada/.ssh").expect(0);
+    assert_eq!(site.files("copy"), ".netrc letter");
+}
+
+#[test]
+fn negation_that_begins_above_the_source_is_refused_with_one_that_works() {
+    let site = site_with(".config/keep .config/junk");
+    let once = format!("{ONCE} --exclude-file rules");
+    for top in ["docs", "@/*"] {
+        write_rules(&site, &format!("{top}/.config/*\n!{top}/.config/keep\n"));
+        site.run(&once).expect(2).expect_stderr(&["rules:2", "write !/.config/keep"]);
+    }
+    write_rules(&site, "docs/.config/*\n!/.config/keep\n");
+    site.run(&once).expect(0);
+    assert_eq!(site.files("b"), ".config/keep");
+}
+
 /// `--ignore` stores the lines that `--exclude` has stored in 0.8.0.
 #[test]
 fn wider_exclusion_of_a_backup_sends_no_further_file_and_names_those_that_leave() {
