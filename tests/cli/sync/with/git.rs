@@ -167,10 +167,14 @@ fn fetch_takes_no_commit_off_a_branch_in_a_reftable() {
     assert_eq!(branches(), "mine first first");
     assert_eq!(site.shell("git -C server log -1 --format=%s origin/main"), "upstream");
 
-    site.shell("git -C server pull -q ../app main");
+    // The commit is garbage for the server.
+    site.shell("git -C server gc -q --prune=now");
     site.once("app", "server").expect(1);
-    site.shell("rm app/.git/reftable/tables*conflict*");
+    assert_eq!(branches(), "mine first first");
+
+    site.shell("git -C app fetch -q ../server 'refs/heads/*:refs/remotes/server/*'");
+    site.once("app", "server").expect(1);
+    site.shell("find app/.git -name '*conflict*' -delete");
     site.once("app", "server").expect(0);
     assert_eq!(branches(), "mine first mine first");
-    assert_eq!(site.shell("git -C app log -1 --format=%s origin/main"), "upstream");
 }

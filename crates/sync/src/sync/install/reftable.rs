@@ -3,7 +3,8 @@
 //! All references and reflogs are in immutable tables, and `tables.list` names the current ones. Every change of a reference replaces that
 //! list, so a fetch conflicts with a commit. If the winning list replaced the other, the commit would leave its branch and its reflog.
 //!
-//! - A peer whose list has become a conflict copy keeps that list, until a user deletes the copy.
+//! - While the list has a conflict copy, each peer keeps its repository as it is, and receives only tables and conflict copies. The index
+//!   and the objects belong to the references: `git gc` on one peer would delete the commits that only the other peer's branches reach.
 //! - A table stays while the list on this disk names it. If that list stays too, the peer publishes the table again.
 //! - The list is not replaced while git has locked it, because git would overwrite the new version with one that it derives from the old.
 
@@ -38,19 +39,32 @@ pub(in crate::sync) fn list_of(path: &RelPath) -> Option<RelPath> {
 }
 
 impl<F: FileSystem> Shared<F> {
-    /// Returns true if `path` is a list whose version on this disk has lost a conflict.
-    pub(in crate::sync) fn has_losing_list(&self, path: &RelPath) -> bool {
-        if !is_list(path) || !self.is_two_way() {
-            return false;
-        }
-        let tree = self.history.tree();
-        !self.is_indexed_as_shown(path, path)
-            && tree.conflicts().any(|(copy, of)| of == path && self.is_indexed_as_shown(path, copy))
+    /// Returns the lists on this disk that have a conflict copy.
+    fn diverged_lists(&self) -> impl Iterator<Item = &RelPath> {
+        self.history.tree().conflicts().filter_map(|(copy, of)| {
+            let is_synchronised = self.is_two_way() && is_list(of) && !self.rules.is_ignored(copy, false);
+            (is_synchronised && self.index.get(of).is_some()).then_some(of)
+        })
     }
 
-    /// Returns true if the indexed file at `path` has the content that the tree shows at `place`.
-    fn is_indexed_as_shown(&self, path: &RelPath, place: &RelPath) -> bool {
-        let shown = self.history.tree().at(place);
+    /// Returns true if changes of `path` must wait for the end of the conflict of `list`.
+    fn stays_with(&self, list: &RelPath, path: &RelPath) -> bool {
+        if path == list {
+            // The winner still records the heads, and a mode or a date.
+            return !self.is_indexed_as_shown(list);
+        }
+        let is_in_repository = list.ancestors().nth(1).is_some_and(|repository| path.is_below(&repository));
+        let is_copy = self.history.tree().at(path).is_some_and(|node| node.copy_of.is_some());
+        is_in_repository && !is_copy && list_of(path).as_ref() != Some(list)
+    }
+
+    /// Returns true if `path` belongs to a repository whose references differ between the peers, and stays as it is.
+    pub(in crate::sync) fn is_in_diverged_repository(&self, path: &RelPath) -> bool {
+        self.diverged_lists().any(|list| self.stays_with(list, path))
+    }
+
+    fn is_indexed_as_shown(&self, path: &RelPath) -> bool {
+        let shown = self.history.tree().at(path);
         self.index.get(path).zip(shown).is_some_and(|(known, node)| known.on_disk.entry.is_alike(&node.entry))
     }
 
@@ -75,14 +89,17 @@ impl<F: FileSystem> Shared<F> {
         is_list(path) && self.is_two_way() && path.parent().is_some_and(has_lock)
     }
 
-    /// Takes the lists and tables that must stay as they are out of `paths`, which are about to be installed. Returns true if it has
+    /// Takes the files of git that must stay as they are out of `paths`, which are about to be installed. Returns true if it has
     /// published a table again.
     pub(super) fn keep_reftables(&mut self, paths: &mut BTreeSet<RelPath>) -> io::Result<bool> {
         let mut tables: Vec<(RelPath, Entry)> = Vec::new();
+        let diverged: Vec<_> = self.diverged_lists().cloned().collect();
         paths.retain(|path| {
-            let Some(list) = self.list_that_needs(path) else { return !self.has_losing_list(path) };
+            let Some(list) = self.list_that_needs(path) else {
+                return !diverged.iter().any(|list| self.stays_with(list, path));
+            };
             // Otherwise a newer list is on its way, and the deletion follows it.
-            if self.is_indexed_as_shown(&list, &list) || self.has_losing_list(&list) {
+            if self.is_indexed_as_shown(&list) || diverged.contains(&list) {
                 tables.extend(self.index.get(path).map(|known| (path.clone(), known.on_disk.entry.clone())));
             }
             false

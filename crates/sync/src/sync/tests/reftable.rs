@@ -99,6 +99,25 @@ fn lists_stay_apart_through_restarts_and_further_changes() {
 }
 
 #[test]
+fn third_peer_keeps_a_list_that_precedes_the_losing_one() {
+    let mut net = connected(3);
+    net.cut(0, 1);
+    net.cut(1, 2);
+    write_tables(&mut net, 0, &["base", "commit"]);
+    net.run(LONG);
+    net.cut(0, 2);
+    for (peer, tables) in [(2, &["base", "commit", "fetch"][..]), (1, &["later"])] {
+        write_tables(&mut net, peer, tables);
+        net.run(LONG);
+    }
+    for (a, b) in [(1, 2), (0, 1)] {
+        net.connect(a, b);
+        net.run(LONG);
+    }
+    assert_reads(&net, 0, &["base", "commit"]);
+}
+
+#[test]
 fn changes_in_turn_leave_no_conflict_and_no_table() {
     let mut net = connected(3);
     // The second change of a list waits for its interval, which the deletion of a table must not overtake.
