@@ -238,7 +238,7 @@ fn value_is_text_in_each_spelling_of_a_shell() {
     // su and sg need a password or root, so these programs only pass the script on.
     let programs = program_dir();
     let last_argument = "#!/bin/sh\nfor s do :; done; s=${s#--*=}; exec sh -c \"${s#-lc}\"\n";
-    for name in ["su", "sg", "flock", "rbash"] {
+    for name in ["su", "runuser", "sg", "flock", "rbash"] {
         write_script(&programs.path().join(name), last_argument);
     }
     let path = format!("{}:{}", programs.path().display(), std::env::var("PATH").unwrap());
@@ -251,6 +251,9 @@ fn value_is_text_in_each_spelling_of_a_shell() {
         "su root --command=",
         "su root --session-command=",
         "su root -lc",
+        "su root -- -xc ",
+        "runuser -u root -- bash -euc ",
+        "runuser -u root -- bash -ce ",
         "sg root ",
         "sg - root -c ",
     ] {
@@ -274,6 +277,18 @@ fn fish_gets_only_a_plain_value_in_its_code() {
         let go = |job| run_pool("", &[&["--dry-run"], words, &[":::", job]].concat());
         go("dir/a.txt").expect(0);
         go(r"a\").expect(6).expect_stderr(&["$argv[1]"]);
+    }
+}
+
+#[test]
+fn replacement_of_sed_is_checked_as_code_if_the_script_runs_it() {
+    let go = |script: &str| run_pool("", &["--dry-run", &script.replace("SED", "sed 's|A|{}|'"), ":::", "a;b"]);
+    for script in ["SED f | python3", "SED f | fish", "SED f >g; perl g", "SED -i g; sh g", "SED -i g; ./g", "$(SED f)"]
+    {
+        assert_eq!(go(script).code, Some(6), "{script}");
+    }
+    for script in ["SED f | kubectl apply -f -", "SED f | jq .a", "SED -i g; cat g", "echo \"$(SED f)\""] {
+        assert_eq!(go(script).code, Some(0), "{script}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! Finds text that reaches a shell through a pipe, a file or a variable. The right quoting for such text is unknown.
 
+use super::interpreters;
 use super::programs::{Code, MAX_LEVELS, Reader, code, reader, scan_words, unwrapped};
 use super::scan::{Command, Context, PLACEHOLDER, Script, Word, is_assignment, until};
 
@@ -17,9 +18,12 @@ pub(super) fn places(script: &Script, replacements: &[usize]) -> Vec<usize> {
         }
         let mut own =
             command.words.iter().flat_map(|word| &word.direct).filter(|at| replacements.contains(at)).peekable();
-        if own.peek().is_some() && (is_piped_to_shell(script, at) || is_saved_and_run(script, at)) {
+        if own.peek().is_some() && may_run_output_of_sed(script, at) {
             places.extend(own);
         }
+        // In `$(sed ..)` as a command, the output is the program.
+        let substituted = unwrapped(&command.words).iter().take(1).flat_map(|program| program.places.clone());
+        places.extend(substituted.filter(|at| replacements.contains(at)));
         let mut files: Vec<_> = command.sources.iter().filter(|_| reads_code).collect();
         code_words.extend(command.inputs.iter().filter(|_| reads_code));
         match code(&command.words) {
@@ -48,6 +52,15 @@ pub(super) fn places(script: &Script, replacements: &[usize]) -> Vec<usize> {
         );
     }
     places
+}
+
+/// Returns true if the output of the sed with index `at`, or a file that it edits in place, may become code.
+fn may_run_output_of_sed(script: &Script, at: usize) -> bool {
+    let is_interpreter = |other: usize| other != at && interpreters::reads_code(&script.commands[other].words);
+    is_piped_to_shell(script, at)
+        || is_saved_and_run(script, at)
+        || script.commands[at].words[1..].iter().any(|file| runs(script, file.name(), 0))
+        || (0..script.commands.len()).any(is_interpreter)
 }
 
 /// Returns true for `echo {}`, where the job is the code, and for `printf %q`, which quotes it.

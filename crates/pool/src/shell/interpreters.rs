@@ -73,6 +73,11 @@ pub(super) fn code_in(script: &Script, nth: usize) -> Vec<Code<'_>> {
     all
 }
 
+/// Returns true for an interpreter that takes its code from stdin or a file.
+pub(super) fn reads_code(words: &[Word]) -> bool {
+    code(words).iter().any(|code| code.is_on_stdin || code.file.is_some())
+}
+
 fn is_stdin(file: &Word) -> bool {
     matches!(&file.text[..], b"-" | b"/dev/stdin")
 }
