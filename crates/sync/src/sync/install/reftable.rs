@@ -3,8 +3,8 @@
 //! All references and reflogs are in immutable tables, and `tables.list` names the current ones. Every change of a reference replaces that
 //! list, so a fetch conflicts with a commit. If the winning list replaced the other, the commit would leave its branch and its reflog.
 //!
-//! - While the list has a conflict copy, each peer keeps its repository as it is, and receives only tables and conflict copies. The index
-//!   and the objects belong to the references: `git gc` on one peer would delete the commits that only the other peer's branches reach.
+//! - While the list has a conflict copy, each peer keeps its repository as it is, and receives only tables and conflict copies. It also
+//!   undoes the deletion of objects, because `git gc` on one peer deletes the commits that only the other peer's branches reach.
 //! - A table stays while the list on this disk names it. If that list stays too, the peer publishes the table again.
 //! - The list is not replaced while git has locked it, because git would overwrite the new version with one that it derives from the old.
 
@@ -89,28 +89,40 @@ impl<F: FileSystem> Shared<F> {
         is_list(path) && self.is_two_way() && path.parent().is_some_and(has_lock)
     }
 
+    /// Returns true if `path` is an object in the repository of `list`, and a peer has deleted it.
+    fn is_deleted_object(&self, list: &RelPath, path: &RelPath) -> bool {
+        let objects = list.ancestors().nth(1).and_then(|repository| repository.join(b"objects").ok());
+        objects.is_some_and(|objects| path.is_below(&objects))
+            && self.history.tree().at(path).is_none()
+            && self.index.get(path).is_some_and(|known| known.content().is_some())
+    }
+
     /// Takes the files of git that must stay as they are out of `paths`, which are about to be installed. Returns true if it has
-    /// published a table again.
+    /// published a deleted one again.
     pub(super) fn keep_reftables(&mut self, paths: &mut BTreeSet<RelPath>) -> io::Result<bool> {
-        let mut tables: Vec<(RelPath, Entry)> = Vec::new();
         let diverged: Vec<_> = self.diverged_lists().cloned().collect();
+        let mut needed: Vec<(RelPath, Entry)> = Vec::new();
         paths.retain(|path| {
-            let Some(list) = self.list_that_needs(path) else {
-                return !diverged.iter().any(|list| self.stays_with(list, path));
+            let is_needed = match self.list_that_needs(path) {
+                // Otherwise a newer list is on its way, and the deletion follows it.
+                Some(list) => self.is_indexed_as_shown(&list) || diverged.contains(&list),
+                None if diverged.iter().any(|list| self.stays_with(list, path)) => {
+                    diverged.iter().any(|list| self.is_deleted_object(list, path))
+                }
+                None => return true,
             };
-            // Otherwise a newer list is on its way, and the deletion follows it.
-            if self.is_indexed_as_shown(&list) || diverged.contains(&list) {
-                tables.extend(self.index.get(path).map(|known| (path.clone(), known.on_disk.entry.clone())));
+            if is_needed && let Some(known) = self.index.get(path) {
+                needed.push((path.clone(), known.on_disk.entry.clone()));
             }
             false
         });
-        if tables.is_empty() {
+        if needed.is_empty() {
             return Ok(false);
         }
-        let kept: Vec<_> = tables.iter().map(|(path, _)| path.clone()).collect();
+        let kept: Vec<_> = needed.iter().map(|(path, _)| path.clone()).collect();
         self.recall(Recall::Heads(&kept))?;
         let mut changes = Vec::new();
-        for (path, entry) in tables {
+        for (path, entry) in needed {
             let deletions = self.history.tree().heads(&path);
             changes.push(Change::new(path, Some(entry), deletions));
         }
