@@ -270,7 +270,8 @@ async fn write_in_background(path: PathBuf, items: Vec<StoredItem>, now: Moment)
 fn line(stored: &StoredItem, now: Moment) -> String {
     let left = stored.expires.since_epoch().saturating_sub(now.node);
     // The rounding keeps a line that was just written from looking like one from the future.
-    let (expires, ttl) = ((now.unix + left).as_secs(), left.as_secs() + 1);
+    let expires = (now.unix + left).as_secs();
+    let ttl = left.as_secs() + 1;
     let item = record::line(&stored.item);
     format!("{},\"from\":\"{}\",\"expires\":{expires},\"ttl\":{ttl}}}\n", item.trim_end_matches('}'), stored.from)
 }
