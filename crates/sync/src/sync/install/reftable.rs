@@ -49,9 +49,9 @@ impl<F: FileSystem> Shared<F> {
 
     /// Returns true if changes of `path` must wait for the end of the conflict of `list`.
     fn stays_with(&self, list: &RelPath, path: &RelPath) -> bool {
-        if path == list {
-            // The winner still records the heads, and a mode or a date.
-            return !self.is_indexed_as_shown(list);
+        // The index must still get the heads of an equal file, or the next local change would not replace them.
+        if self.is_indexed_as_shown(path) {
+            return false;
         }
         let is_in_repository = list.ancestors().nth(1).is_some_and(|repository| path.is_below(&repository));
         let is_copy = self.history.tree().at(path).is_some_and(|node| node.copy_of.is_some());

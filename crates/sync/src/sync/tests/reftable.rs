@@ -118,6 +118,31 @@ fn third_peer_keeps_a_list_that_precedes_the_losing_one() {
 }
 
 #[test]
+fn object_outlasts_the_conflict_unless_each_peer_has_deleted_it() {
+    let [needed, packed] = ["app/.git/objects/1", "app/.git/objects/2"];
+    let mut net = connected(2);
+    for object in [needed, packed] {
+        net.save_bytes(0, &path(object), object.as_bytes()).unwrap();
+    }
+    net.run(LONG);
+    net.cut(0, 1);
+    for (peer, tables) in [(1, ["fetch"]), (0, ["commit"])] {
+        write_tables(&mut net, peer, &tables);
+        net.run(LONG);
+    }
+    net.connect(0, 1);
+    for (peer, object) in [(1, needed), (1, packed), (0, packed)] {
+        net.remove(peer, object);
+        net.run(LONG);
+    }
+    net.remove(0, &copy_of_list(&net));
+    net.run(LONG);
+    let files = net.agreed();
+    assert!(files.contains_key(needed) && !files.contains_key(packed), "{files:?}");
+    assert_eq!(net.troubles().len(), 0);
+}
+
+#[test]
 fn changes_in_turn_leave_no_conflict_and_no_table() {
     let mut net = connected(3);
     // The second change of a list waits for its interval, which the deletion of a table must not overtake.
