@@ -11,6 +11,15 @@ const DOWNLOAD_BYTES: u64 = 64 << 10;
 /// The limit of nginx and Apache for a request line.
 pub(crate) const MAX_FIRST_LINE: usize = 8 << 10;
 
+/// Returns true for a complete line such as `GET / HTTP/1.1`.
+pub(crate) fn is_request_line(line: &[u8]) -> bool {
+    let Some(line) = line.strip_suffix(b"\n") else { return false };
+    let Some(space) = memchr::memchr(b' ', line) else { return false };
+    let method = &line[..space];
+    let rest = line[space + 1..].trim_ascii_end();
+    method.iter().all(u8::is_ascii_uppercase) && (rest.ends_with(b" HTTP/1.0") || rest.ends_with(b" HTTP/1.1"))
+}
+
 /// The first line that a client has sent, however its input was split.
 #[derive(Debug, Default)]
 pub(crate) struct FirstLine(Vec<u8>);
@@ -25,13 +34,8 @@ impl FirstLine {
         self.0.extend_from_slice(&fitting[..end]);
     }
 
-    /// Returns true for a line such as `GET / HTTP/1.1`.
     pub(crate) fn is_http(&self) -> bool {
-        let Some(line) = self.0.strip_suffix(b"\n") else { return false };
-        let Some(space) = memchr::memchr(b' ', line) else { return false };
-        let method = &line[..space];
-        let rest = line[space + 1..].trim_ascii_end();
-        method.iter().all(u8::is_ascii_uppercase) && (rest.ends_with(b" HTTP/1.0") || rest.ends_with(b" HTTP/1.1"))
+        is_request_line(&self.0)
     }
 
     /// Returns how long the server must be silent after `received` bytes. Returns `None` before an HTTP reply, which can take any time.

@@ -2,7 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "the tests are about time")]
 
 use std::io::{self, Read, Write};
-use std::net::TcpListener;
+use std::net::{Shutdown, TcpListener};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -11,6 +11,7 @@ use super::{read_bytes, read_until_closed, serving};
 use crate::common::{Process, inside, run_with, tcp_echo, throughout};
 
 const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nHost: a\r\n\r\n";
+const HEAD: &str = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n";
 const SHORT_SILENCE: Duration = Duration::from_millis(100);
 const LONG_SILENCE: Duration = Duration::from_secs(1);
 
@@ -39,17 +40,49 @@ fn http_request_stays_open_until_its_reply_has_begun_and_paused() {
     }
     drop(stdin);
     throughout(LONG_SILENCE + SHORT_SILENCE, || assert_silent(&server));
-    let began = Instant::now();
-    server.write_all(b"HTTP/1.1 200 OK\r\n\r\n").unwrap();
-    std::thread::sleep(2 * SHORT_SILENCE);
+    server.write_all(HEAD.as_bytes()).unwrap();
+    throughout(LONG_SILENCE + SHORT_SILENCE, || assert_silent(&server));
     let continued = Instant::now();
     server.write_all(b"body\n").unwrap();
-    let was_in_time = began.elapsed() < LONG_SILENCE;
     assert_eq!(read_until_closed(&server).unwrap(), b"");
-    assert!(if was_in_time { continued } else { began }.elapsed() >= LONG_SILENCE);
+    assert!(continued.elapsed() >= LONG_SILENCE);
     drop(server);
     assert_eq!(client.wait_for_exit().code(), Some(0));
-    assert_eq!((&*client.out.text(), &*client.err.text()), ("HTTP/1.1 200 OK\r\n\r\nbody\n", ""));
+    assert_eq!((&*client.out.text(), &*client.err.text()), (&*format!("{HEAD}body\n"), ""));
+}
+
+#[test]
+fn stalled_http_reply_times_out_without_a_half_close() {
+    let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n";
+    let replies = ["HTTP/1.1 200 OK\r\nA", "HTTP/1.1 100 Continue\r\n\r\n", "HTTP/1.0 200 OK\r\n\r\na", HEAD, chunked];
+    let clients = replies.map(|reply| {
+        let (client, mut stdin, mut server) = sending("--no-echo --timeout 500ms");
+        stdin.write_all(REQUEST).unwrap();
+        read_bytes(&server, REQUEST.len());
+        server.write_all(reply.as_bytes()).unwrap();
+        drop(stdin);
+        // Like nginx, the server takes a half-close for a disconnect.
+        (client, std::thread::spawn(move || drop(read_until_closed(&server))))
+    });
+    for (mut client, server) in clients {
+        assert_eq!(client.wait_for_exit().code(), Some(124), "{}", client.out.text());
+        assert!(client.err.text().contains("the HTTP reply stalled"), "{}", client.err.text());
+        server.join().unwrap();
+    }
+}
+
+#[test]
+fn close_fails_only_if_announced_content_is_missing() {
+    for (method, reply, code) in [("GET", HEAD, 5), ("HEAD", HEAD, 0), ("GET", "HTTP/1.0 200 OK\r\n\r\na", 0)] {
+        let (mut client, mut stdin, mut server) = sending("--no-echo --timeout 1h");
+        let request = format!("{method} / HTTP/1.0\r\n\r\n");
+        stdin.write_all(request.as_bytes()).unwrap();
+        drop(stdin);
+        read_bytes(&server, request.len());
+        server.write_all(reply.as_bytes()).unwrap();
+        server.shutdown(Shutdown::Write).unwrap();
+        assert_eq!((client.wait_for_exit().code(), &*client.out.text()), (Some(code), reply), "{method}");
+    }
 }
 
 #[test]
