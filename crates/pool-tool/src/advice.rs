@@ -2,6 +2,8 @@
 
 use std::error::Error;
 use std::ffi::OsString;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::path::Path;
 
 use clap::Parser;
 
@@ -20,13 +22,16 @@ const MAX_SHOWN_BYTES: usize = 2048;
 pub(super) struct CommandLine {
     options: Vec<OsString>,
     command: Vec<OsString>,
+    /// The file of `-a`, unless it is stdin.
+    list: Option<OsString>,
 }
 
 impl CommandLine {
     pub(super) fn of(options: &Options) -> Self {
         let mut words: Vec<_> = netbelt_cli::arguments().collect();
         let command = words.split_off(words.len() - options.command.len() - usize::from(options.is_behind_dashes()));
-        Self { options: words, command }
+        let list = options.arg_file.first().filter(|file| *file != Path::new("-")).map(OsString::from);
+        Self { options: words, command, list }
     }
 
     /// Returns a line for each cure that fits the other options. Each line begins with a newline.
@@ -34,12 +39,18 @@ impl CommandLine {
         let mut lines = String::new();
         for cure in cures {
             let added: Vec<_> = cure.options.iter().map(OsString::from).collect();
-            let words = [&self.options[..], &added, &self.command].concat();
+            let mut words = [&self.options[..], &added, &self.command].concat();
             if !is_valid(&words) {
                 continue;
             }
+            let mut filter = cure.filter.map(|filter| format!("{filter} | ")).unwrap_or_default();
+            // With `-a FILE`, the pool would ignore the filter's output.
+            if let (Some(program), Some(list)) = (cure.filter, &self.list) {
+                let Some(piped) = with_list_on_stdin(&words, list.as_bytes()) else { continue };
+                words = piped;
+                filter = format!("{program} <{} | ", quote::line(std::slice::from_ref(list)));
+            }
             let command = shown(&words).unwrap_or_else(|| format!("worker-pool {} ...", quote::line(&added)));
-            let filter = cure.filter.map(|filter| format!("{filter} | ")).unwrap_or_default();
             lines.push_str(&format!("\n  {}: {filter}{command}", cure.purpose));
         }
         lines
@@ -57,6 +68,17 @@ pub(super) fn with_option_replaced(theirs: &str, ours: &str) -> Option<String> {
     let mut words: Vec<_> = netbelt_cli::arguments().collect();
     *words.iter_mut().find(|word| *word == theirs)? = ours.into();
     if is_valid(&words) { shown(&words) } else { None }
+}
+
+/// Returns `words` with `-` in place of `list`, the file of `-a`. The parser decides which word that is, because `-a` has many spellings.
+fn with_list_on_stdin(words: &[OsString], list: &[u8]) -> Option<Vec<OsString>> {
+    words.iter().enumerate().find_map(|(at, word)| {
+        let option = word.as_bytes().strip_suffix(list)?;
+        let mut changed = words.to_vec();
+        changed[at] = OsString::from_vec([option, b"-"].concat());
+        let args = Args::try_parse_from(Args::complete(changed.clone())).ok()?;
+        (args.options.arg_file == [Path::new("-")]).then_some(changed)
+    })
 }
 
 /// Returns true if `words` run a list of jobs. A command line for a queue is never shown, because its URL can contain a password.

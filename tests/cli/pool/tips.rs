@@ -63,6 +63,19 @@ fn cure_is_shown_once_and_only_if_it_fits() {
 }
 
 #[test]
+fn tip_that_would_fail_is_not_shown() {
+    for (script, value) in
+        [("s/old/{}/", "a/b"), ("s/old/{}/", "a&b"), ("s/old/{}/", r"a\b"), ("s/old/{}/", "a\nb"), ("/{}/p", "a/b c")]
+    {
+        let refused = run_pool(value, &["-0", "sed", script]).expect(1).expect_stderr(&["sed would read"]);
+        assert!(!refused.stderr.contains("--allow-code"), "{}", refused.stderr);
+    }
+    run_pool("a b", &["sed", "/{}/p"]).expect(1).expect_stderr(&["--allow-code"]);
+    let batch = run_pool("", &["-n2", "sh", "-c", "echo {}", ":::", "a", "b"]).expect(6);
+    assert!(!batch.stderr.contains("{2}"), "{}", batch.stderr);
+}
+
+#[test]
 fn cure_calls_the_program_as_the_user_did() {
     let mut command = crate::common::netbelt();
     command.args(["worker-pool", "echo", ">", ":::", "a"]);

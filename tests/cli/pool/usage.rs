@@ -151,6 +151,10 @@ fn line_that_xargs_would_split_fails_its_job() {
     for line in ["-n1 -P2 echo", "-L 1 --max-procs=2 echo", "-r -n2 echo"] {
         assert_eq!(go(line).expect(1).expect_stderr(&["xargs would split", "for words: ", r"-d '\n'"]).stdout, "e\n");
     }
+    go("-a - -n1 -P2 echo").expect(1).expect_stderr(&["xargs would split"]);
+    // xargs has no second list, and no `::::`.
+    go("-a - -n1 -P2 echo ::: x").expect(0);
+    go("-n1 -P2 echo :::: -").expect(0);
     for line in
         ["-n1 -j2 echo -P", "-P2 echo", "-n1 -P2 echo {}", "-n1 -P2 -0 echo", r"-n1 -P2 -d \n echo", "-n1 -P2 -I@ echo"]
     {

@@ -6,6 +6,16 @@ use super::scan::{Script, Word};
 /// sed itself has no variables.
 pub(super) const INSTEAD_OF_SED: &str = r#"env NEW={} perl -pe 's/old/$ENV{"NEW"}/'"#;
 
+/// Returns true if the ASCII of `value` is only letters, digits and `signs`.
+pub(super) fn consists_of(value: &[u8], signs: &[u8]) -> bool {
+    value.iter().all(|byte| byte.is_ascii_alphanumeric() || !byte.is_ascii() || signs.contains(byte))
+}
+
+/// Returns true if `value` is accepted in the code of an interpreter.
+pub(super) fn is_name(value: &[u8]) -> bool {
+    consists_of(value, b"_./-")
+}
+
 /// The command line of an interpreter. Each string lists the letters of short options.
 struct Interpreter {
     /// The value is code.

@@ -1,15 +1,48 @@
 //! Finds the placeholders in the regular expressions and replacements of sed's scripts (POSIX.1-2024, sed, and GNU's `e`).
 
+use super::interpreters::{INSTEAD_OF_SED, is_name};
 use super::scan::{EXPANSION, PLACEHOLDER, Word, until};
+use crate::refusal::Refusal;
+
+/// The delimiters that a refusal can advise, in order of preference.
+const OTHER_DELIMITERS: &[u8] = b"|,#:@%~=";
 
 /// A placeholder between two delimiters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Delimited {
     /// The index in [`super::scan::Script::places`].
     pub(super) place: usize,
-    pub(super) delimiter: u8,
+    pub(super) slot: Slot,
+}
+
+/// The surroundings of a delimited placeholder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Slot {
+    delimiter: u8,
+    pub(super) field: Field,
     /// True in a replacement that sed certainly does not run.
     pub(super) is_text: bool,
+}
+
+impl Slot {
+    /// Fails if `value` contains the delimiter, or another character of sed's own syntax.
+    pub(super) fn check(self, value: &[u8]) -> Result<(), Refusal> {
+        let special: &[u8] = if self.field == Field::Replacement { b"&\\\n" } else { b"\\\n" };
+        if value.iter().any(|byte| special.contains(byte)) {
+            return Err(Refusal::SedSyntax(self.field.in_perl()));
+        }
+        if !value.contains(&self.delimiter) {
+            return Ok(());
+        }
+        // Another delimiter helps only if the value is then accepted.
+        Err(match OTHER_DELIMITERS.iter().find(|other| !value.contains(other)) {
+            Some(other) if self.is_text || is_name(value) => Refusal::SedDelimiter {
+                delimiter: self.delimiter.into(),
+                example: self.field.in_sed(char::from(*other)),
+            },
+            Some(_) | None => Refusal::SedSyntax(self.field.in_perl()),
+        })
+    }
 }
 
 /// Returns the delimited placeholders in `scripts`, which are the arguments of one `sed` that contain its code.
@@ -23,7 +56,7 @@ pub(super) fn delimited(scripts: &[&Word]) -> Vec<Delimited> {
         may_execute |= !is_harmless || word.direct.len() != word.places.len();
     }
     if may_execute {
-        found.iter_mut().for_each(|placeholder| placeholder.is_text = false);
+        found.iter_mut().for_each(|placeholder| placeholder.slot.is_text = false);
     }
     found
 }
@@ -41,12 +74,37 @@ fn without_option(word: &[u8]) -> &[u8] {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Field {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Field {
+    Address,
+    /// The regular expression of `s`.
     Expression,
     Replacement,
     /// One half of the command `y`.
     Characters,
+}
+
+impl Field {
+    /// Returns a command with the placeholder in this field.
+    fn in_sed(self, delimiter: char) -> String {
+        let example = match self {
+            Self::Address => r"sed -n '\|{}|p'",
+            Self::Expression => "sed 's|{}|new|'",
+            Self::Replacement => "sed 's|old|{}|'",
+            Self::Characters => "sed 'y|abc|{}|'",
+        };
+        example.replace('|', &delimiter.to_string())
+    }
+
+    /// Returns the same command for perl, where any value stays text.
+    pub(super) const fn in_perl(self) -> &'static str {
+        match self {
+            Self::Address => r#"env TEXT={} perl -ne 'print if /\Q$ENV{"TEXT"}/'"#,
+            Self::Expression => r#"env OLD={} perl -pe 's/\Q$ENV{"OLD"}/new/'"#,
+            Self::Replacement => INSTEAD_OF_SED,
+            Self::Characters => r#"env NEW={} perl -pe 's/[abc]/substr $ENV{"NEW"}, index("abc", $&), 1/ge'"#,
+        }
+    }
 }
 
 struct Parser<'a> {
@@ -74,10 +132,10 @@ impl Parser<'_> {
         match first {
             // A value can be any command. A variable of the user's own counts as an address.
             PLACEHOLDER => return Some(false),
-            b'/' => self.field(b'/', Field::Expression)?,
+            b'/' => self.field(b'/', Field::Address)?,
             b'\\' => {
                 let delimiter = self.delimiter()?;
-                self.field(delimiter, Field::Expression)?;
+                self.field(delimiter, Field::Address)?;
             }
             b's' => {
                 let delimiter = self.delimiter()?;
@@ -128,12 +186,13 @@ impl Parser<'_> {
             match self.next()? {
                 byte if byte == delimiter => return Some(()),
                 PLACEHOLDER => {
-                    self.found.push(Delimited { place: place?, delimiter, is_text: field == Field::Replacement });
+                    let slot = Slot { delimiter, field, is_text: field == Field::Replacement };
+                    self.found.push(Delimited { place: place?, slot });
                 }
                 // An empty value would pass the backslash on to the delimiter.
                 b'\\' if self.rest.first() == Some(&PLACEHOLDER) => return None,
                 b'\\' => self.skip(1),
-                b'[' if field == Field::Expression => self.brackets()?,
+                b'[' if matches!(field, Field::Address | Field::Expression) => self.brackets()?,
                 b'\n' => return None,
                 _ => {}
             }
@@ -177,6 +236,7 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     use super::super::{Guard, analyse};
+    use super::{Field, Slot};
 
     /// Returns the guards of the last `@`.
     fn guards_of(line: &str) -> Vec<Guard> {
@@ -193,7 +253,8 @@ mod tests {
             "sed \"${n}s,$old,@,\" f | grep a",
             "sudo sed '1a e\\\ne\n\\%e%s,a,@, # e'",
         ] {
-            assert_eq!(guards_of(line), [Guard::Delimited(b','), Guard::Replacement], "{line}");
+            let slot = Slot { delimiter: b',', field: Field::Replacement, is_text: true };
+            assert_eq!(guards_of(line), [Guard::Delimited(slot)], "{line}");
         }
     }
 
@@ -235,7 +296,7 @@ mod tests {
         fn placeholder_in_random_script_is_guarded(script in r"(s,|s,a,|\[:|:\]|[-@,/\\\[\]^;\n eyaw#{}=]){1,14}") {
             let usages = analyse(format!("sed -e 'p;{script}'").replace('@', "\0").as_bytes()).unwrap().usages;
             for usage in usages {
-                let is_replacement = matches!(usage.guards[..], [Guard::Delimited(_), Guard::Replacement]);
+                let is_replacement = matches!(usage.guards[..], [Guard::Delimited(Slot { is_text: true, .. })]);
                 prop_assert!(is_replacement || matches!(usage.guards.last(), Some(Guard::Name(_))));
             }
         }
