@@ -32,6 +32,16 @@ fn server_that_waits_for_the_end_gets_it_after_a_silence() {
 }
 
 #[test]
+fn lone_line_without_a_newline_is_no_echo() {
+    let (_client, mut stdin, server) = sending("--frame lines --timeout 1h");
+    stdin.write_all(b"get").unwrap();
+    let ended = Instant::now();
+    drop(stdin);
+    assert_eq!(read_until_closed(&server).unwrap(), b"get");
+    assert!(ended.elapsed() >= SHORT_SILENCE);
+}
+
+#[test]
 fn http_request_stays_open_until_its_reply_has_begun_and_paused() {
     let (mut client, mut stdin, mut server) = sending("--no-echo --timeout 1h");
     for part in [&REQUEST[..8], &REQUEST[8..]] {
