@@ -52,6 +52,7 @@ pub(super) struct Translator<'a> {
     dir: &'a Path,
     home: Option<&'a Path>,
     scope: Scope<'a>,
+    direction: Direction,
     /// `dir` without links.
     real: Option<PathBuf>,
     /// The absolute paths of the directories, for absolute rules.
@@ -70,7 +71,7 @@ impl<'a> Translator<'a> {
             places.push(other.to_owned());
             sources.push(other.to_owned());
         }
-        Self { dir, home, scope, real, places, sources }
+        Self { dir, home, scope, direction, real, places, sources }
     }
 
     /// The error continues a sentence about `rule`.
@@ -139,6 +140,9 @@ impl<'a> Translator<'a> {
             Err(refusal) => return Err(refusal.into_text()),
         };
         if own.as_deref() == Some(pattern) {
+            if added.is_empty() {
+                self.check_anchor(pattern)?;
+            }
             added.extend(exclusions::further_lines(pattern, &self.sources));
         }
         let mut lines = Vec::from_iter(own.map(Line::Own));
@@ -148,6 +152,21 @@ impl<'a> Translator<'a> {
             }
         }
         Ok(lines)
+    }
+
+    /// Refuses `/ada/.ssh` for a backup of `ada` if it can match nothing. `rsync /home/ada DEST` reads it as `/.ssh`.
+    fn check_anchor(&self, pattern: &str) -> Result<(), String> {
+        if self.direction == Direction::SendOnly
+            && let Some(relative) = pattern.strip_prefix('/')
+            && let Some((first, _)) = relative.split_once('/')
+            && let Some(line) = self.below_source(relative).first()
+            && !self.dir.join(first).exists()
+        {
+            return Err(format!(
+                "begins with the name of the source: write {line}, or pass it to --ignore for a directory of that name"
+            ));
+        }
+        Ok(())
     }
 
     /// Returns the lines for what the absolute `pattern` matches in any of the sources.

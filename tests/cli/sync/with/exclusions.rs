@@ -68,10 +68,14 @@ fn pull_matches_absolute_rules_against_the_remote_path() {
 fn rule_may_begin_with_the_names_of_the_source_but_not_with_that_of_a_mirror() {
     let site = Site::new();
     save(&site.path("home/ada"), &[(".ssh/key", "1"), (".netrc", "1"), ("letter", "1")]);
+    site.run("once home/ada --with b --send-only --exclude /ada/.ssh").expect(2).expect_stderr(&["write /.ssh"]);
     site.run("once home/ada --with b --send-only --exclude home/ada/.ssh --exclude ada/.netrc").expect(0);
     assert_eq!(site.files("b"), "letter");
     site.run("once copy --with home/ada --receive-only --exclude copy/letter --exclude ada/.ssh").expect(0);
     assert_eq!(site.files("copy"), ".netrc letter");
+    save(&site.path("home/ada"), &[("ada/letter", "1")]);
+    site.run("once home/ada --with c --send-only --exclude /ada/letter").expect(0);
+    assert_eq!(site.files("c"), ".netrc .ssh/key letter");
 }
 
 #[test]
