@@ -132,9 +132,10 @@ class Trial:
         items = [json.loads(line).get("item", "") for line in result.stdout.splitlines() if line.startswith("{")]
         return self.files - {item.removeprefix(f"{self.source}/") for item in items}
 
-    def rsync_excludes(self) -> set[str]:
-        """Returns the files that rsync excludes with a slash after the source, or without one."""
+    def rsync_excludes(self) -> tuple[set[str], set[str]]:
+        """Returns the files that rsync excludes with a slash after the source, and those that it excludes only without one."""
         excluded: set[str] = set()
+        by_name: set[str] = set()
         for source, prefix in [(f"{self.source}/", ""), (str(self.source), "ada/")]:
             result = run(["rsync", "-rn8", "--out-format=%n", *self.rsync_options, source, self.top / "trial/none"], check=True)
             lacking = self.files - {line.removeprefix(prefix) for line in result.stdout.splitlines()}
@@ -142,9 +143,11 @@ class Trial:
                 # On purpose, sync-peer does not let a rule such as tmp/* empty the backup of a directory named tmp.
                 self.totals["sets that match the whole source by its name"] += 1
                 self.rules.is_exact = False
+            elif prefix:
+                by_name = lacking - excluded
             else:
-                excluded |= lacking
-        return excluded
+                excluded = lacking
+        return excluded, by_name
 
     def sync(self, direction: str, target: str, caller: Path, agent: Path) -> subprocess.CompletedProcess[str]:
         here, there = self.source, self.top / "trial" / target
@@ -155,13 +158,18 @@ class Trial:
 
     def has_run(self, result: subprocess.CompletedProcess[str]) -> bool:
         """Returns false for a refusal."""
-        if result.returncode == 2 and re.search("the rule .* (is outside|names all of|is not expanded|is an inclusion)", result.stderr):
+        reasons = "is outside|names all of|is not expanded|is an inclusion|is a negation|begins with the name"
+        if result.returncode == 2 and re.search(f"the rule .* ({reasons})", result.stderr):
             return False
         require(result.returncode == 0 or (result.returncode == 1 and "a.db.bak: add --include" in result.stderr), result.stderr)
         return True
 
     def compare(self, new: Path) -> None:
-        by_restic, by_rsync = self.restic_excludes(), self.rsync_excludes()
+        by_restic = self.restic_excludes()
+        by_rsync, only_by_name = self.rsync_excludes()
+        # If a rule such as **/tmp matches a directory above the source, restic confirms no reading of the other rules.
+        if by_restic != self.files:
+            by_rsync |= only_by_name
         direction = self.rng.choice(["backup", "backup", "pull", "two-way"])
         if not self.has_run(self.sync(direction, "copy", new, new)):
             self.totals["sets refused"] += 1
