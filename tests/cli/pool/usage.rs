@@ -149,7 +149,7 @@ fn tagstring_precedes_each_line() {
 fn line_that_xargs_would_split_fails_its_job() {
     let go = |line: &str| run_pool("a b\nc\td\ne\n", &line.split(' ').collect::<Vec<_>>());
     for line in ["-n1 -P2 echo", "-L 1 --max-procs=2 echo", "-r -n2 echo"] {
-        assert_eq!(go(line).expect(1).expect_stderr(&["xargs would split", "for words: ", r"-d '\n'"]).stdout, "e\n");
+        assert_eq!(go(line).expect(1).expect_stderr(&["xargs would split", "for words", r"-d '\n'"]).stdout, "e\n");
     }
     go("-a - -n1 -P2 echo").expect(1).expect_stderr(&["xargs would split"]);
     // xargs has no second list, and no `::::`.
