@@ -70,6 +70,7 @@ fn status_of(stat: &Stat) -> Status {
         links: stat.st_nlink as u64,
         user: stat.st_uid,
         group: stat.st_gid,
+        numbers: (fs::major(stat.st_rdev), fs::minor(stat.st_rdev)),
     }
 }
 
@@ -91,4 +92,10 @@ pub fn rename(from: &OwnedFd, old: &[u8], to: &OwnedFd, new: &[u8], flags: Renam
 pub fn short_path(file: impl AsFd) -> Option<PathBuf> {
     return_with_proc!(Some(linux::path_of(file).into()));
     None
+}
+
+/// Creates a FIFO or a device that nobody may use yet. macOS cannot do that in an open directory.
+pub fn make_special(directory: &OwnedFd, name: &[u8], kind: FileType, numbers: (u32, u32)) -> Result<(), Errno> {
+    return_on_linux!(fs::mknodat(directory, name, kind, fs::Mode::empty(), fs::makedev(numbers.0, numbers.1)));
+    Err(Errno::NOSYS)
 }

@@ -37,7 +37,9 @@ pub use contents::{
     widen_pipe,
 };
 pub use directory_watches::DirectoryWatches;
-pub use entries::{for_each_entry, has_unique_inode, open_below, rename, search_flags, short_path, status, status_at};
+pub use entries::{
+    for_each_entry, has_unique_inode, make_special, open_below, rename, search_flags, short_path, status, status_at,
+};
 pub use heritage::{create_unnamed, inherit, link_unnamed, make_directory};
 pub use owner::{Owner, give_new_file, give_new_socket, is_root, open_or_create, set_link_owner};
 pub use tree_watch::{Extent, TreeWatch};

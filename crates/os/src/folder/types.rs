@@ -20,6 +20,8 @@ pub struct Status {
     pub links: u64,
     pub user: u32,
     pub group: u32,
+    /// The major and minor number, if the file is a device.
+    pub numbers: (u32, u32),
 }
 
 pub(super) const fn nanoseconds(seconds: i64, fraction: i64) -> i64 {

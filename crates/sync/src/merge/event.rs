@@ -296,4 +296,4 @@ macro_rules! text_in_json {
     )*};
 }
 
-text_in_json!(Author, ContentId, EventId, WallTime);
+text_in_json!(Author, ContentId, EventId, crate::merge::ListingId, WallTime);

@@ -104,6 +104,10 @@ id! {
     ContentId
 }
 id! {
+    /// The id of a page of a backup's listing: the BLAKE3 hash of its bytes.
+    ListingId
+}
+id! {
     /// The id of a chunk: the BLAKE3 hash of its bytes.
     ChunkId
 }

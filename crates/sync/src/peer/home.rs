@@ -26,6 +26,8 @@ use netbelt_protocols::wire::hex;
 
 /// Version of the format of all files in `.sync`.
 const FORMAT: u32 = 1;
+/// That of a backup whose runs are trees of listings.
+const FORMAT_OF_TREES: u32 = 2;
 const PEERS: &str = ".sync/peers.jsonl";
 const LOCK_RETRIES: u32 = 200;
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
@@ -313,6 +315,18 @@ impl Home {
         Ok(read_folder(&self.base)?.source)
     }
 
+    /// Returns true for a backup whose runs are in the [catalog](crate::backup::catalog).
+    pub fn stores_trees(&self) -> Result<bool, Error> {
+        Ok(read_folder(&self.base)?.format == FORMAT_OF_TREES)
+    }
+
+    /// Makes the directory a backup of `source` that earlier releases refuse. The caller has the lock, and has made the catalog durable.
+    pub(super) fn set_stores_trees(&self, source: String) -> Result<(), Error> {
+        let before = read_folder(&self.base)?;
+        let after = Folder { format: FORMAT_OF_TREES, receive_only: true, source: Some(source), ..before.clone() };
+        if after == before { Ok(()) } else { write_folder(&self.base, &after) }
+    }
+
     /// Makes the directory a backup of `source`, or ends that state. A running process would not follow, so this needs the lock.
     pub fn set_source(&self, source: Option<String>) -> Result<(), Error> {
         let before = read_folder(&self.base)?;
@@ -468,8 +482,8 @@ fn read_folder(root: &Path) -> Result<Folder, Error> {
         _ => cannot("read", &path)(error),
     })?;
     let folder: Folder = serde_json::from_slice(&text).map_err(io::Error::from).map_err(cannot("read", &path))?;
-    if folder.format > FORMAT {
-        return Err(Error::Format { path, format: folder.format, supported: FORMAT });
+    if folder.format > FORMAT_OF_TREES {
+        return Err(Error::Format { path, format: folder.format, supported: FORMAT_OF_TREES });
     }
     Ok(folder)
 }

@@ -52,5 +52,6 @@ pub(crate) fn status(directory: impl AsFd, name: impl Arg, flags: AtFlags) -> Re
         links: stat.stx_nlink.into(),
         user: stat.stx_uid,
         group: stat.stx_gid,
+        numbers: (stat.stx_rdev_major, stat.stx_rdev_minor),
     })
 }

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::fd::AsFd;
+use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 use netbelt_os::folder::{NO_ATTRIBUTE, Status, is_root};
-use rustix::fs::{FileType, fgetxattr, fgetxattr_query, flistxattr, flistxattr_query};
+use rustix::fs::{FileType, fgetxattr, fgetxattr_query, flistxattr, flistxattr_query, lgetxattr, llistxattr};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
@@ -55,13 +56,13 @@ impl From<Blob> for String {
 
 impl Attributes {
     /// Leaves out the extended attributes.
-    pub(in crate::folder) fn of_status(status: &Status) -> Self {
+    pub(crate) fn of_status(status: &Status) -> Self {
         let (special, lacking) = (status.mode & 0o7000, bits_to_read(status) & !status.mode);
         Self { user: status.user, group: status.group, special, lacking, extended: BTreeMap::new() }
     }
 
     /// For a file on which [`Self::of_file`] has failed.
-    pub(in crate::folder) fn unread(status: &Status) -> Self {
+    pub(crate) fn unread(status: &Status) -> Self {
         Self { extended: [(Blob(acl::ACCESS.into()), Blob(acl::UNREAD.into()))].into(), ..Self::of_status(status) }
     }
 
@@ -71,11 +72,29 @@ impl Attributes {
     }
 
     pub(in crate::folder) fn of_file(file: &impl AsFd, status: &Status) -> io::Result<Self> {
-        let names = read_sized(|| flistxattr_query(file), |buffer| flistxattr(file, buffer))?.unwrap_or_default();
+        let names = read_sized(|| flistxattr_query(file), |buffer| flistxattr(file, buffer))?;
+        Self::with_extended(status, names, |name| {
+            read_sized(|| fgetxattr_query(file, name), |buffer| fgetxattr(file, name, buffer))
+        })
+    }
+
+    /// For a link or a special file, which must not be opened.
+    pub(in crate::folder) fn of_path(path: &Path, status: &Status) -> io::Result<Self> {
+        let names = read_sized(|| llistxattr(path, &mut [0_u8; 0][..]), |buffer| llistxattr(path, buffer))?;
+        Self::with_extended(status, names, |name| {
+            read_sized(|| lgetxattr(path, name, &mut [0_u8; 0][..]), |buffer| lgetxattr(path, name, buffer))
+        })
+    }
+
+    fn with_extended(
+        status: &Status,
+        names: Option<Vec<u8>>,
+        read: impl Fn(&[u8]) -> Result<Option<Vec<u8>>, Errno>,
+    ) -> io::Result<Self> {
         let mut attributes = Self::of_status(status);
-        for name in names.split(|byte| *byte == 0).filter(|name| !name.is_empty() && !is_view(name)) {
-            let value = read_sized(|| fgetxattr_query(file, name), |buffer| fgetxattr(file, name, buffer))?;
-            let Some(value) = value else { continue };
+        for name in names.unwrap_or_default().split(|byte| *byte == 0).filter(|name| !name.is_empty() && !is_view(name))
+        {
+            let Some(value) = read(name)? else { continue };
             // On NFS 4, every file has an ACL.
             if name != nfs4::NAME || !nfs4::repeats(status.mode, &value) {
                 attributes.extended.insert(Blob(name.into()), Blob(value));

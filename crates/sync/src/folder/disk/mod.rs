@@ -4,6 +4,7 @@
 //! `rename` and `unlink` have no such flag. They are therefore called with an open parent directory and a single file name.
 
 mod attributes;
+mod backup;
 mod flusher;
 mod heritage;
 mod modes;

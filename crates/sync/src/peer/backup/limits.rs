@@ -61,6 +61,11 @@ impl Limits {
         home.at_least_own(self.or(Self::stored(home)?.or(Keep { age: Duration::MAX, ..DEFAULT })))
     }
 
+    /// Like [`Self::in_force`], with the periods.
+    pub(in crate::peer) fn retention(self, home: &Home) -> Result<crate::backup::expiry::Retention, Error> {
+        Ok(crate::backup::expiry::Retention { keep: self.in_force(home)?, periods: Default::default() })
+    }
+
     /// Stores the options of a run. A limit of zero frees space once, and is not stored.
     pub(in crate::peer) fn store(self, home: &Home) -> Result<(), Error> {
         let before = read_json::<Stored>(&home.file(FILE))?;

@@ -8,15 +8,20 @@
 //! - `origin` finds the right state for a command that names a source, and `kept` checks the versions of the runs.
 
 pub(super) mod attributes;
+pub(super) mod conversion;
+pub mod gc;
+pub mod history;
 pub(super) mod identity;
 pub mod kept;
 pub mod limits;
 pub mod link;
 pub mod omissions;
-pub mod omitted_copies;
 pub mod origin;
 mod privacy;
+pub(super) mod receiver;
 pub(super) mod recorder;
+pub(super) mod retrieval;
 pub mod runs;
+pub(super) mod wire;
 
 pub use recorder::Gaps;

@@ -8,10 +8,10 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 
 use super::{Builder, List, ListId};
+use crate::backup::shortened;
 use crate::folder::attributes::{Attributes, FileKey, Id, Readings};
 use crate::folder::{Disk, Kind};
 use crate::merge::{Entry, RelPath};
-use crate::peer::backup::omissions::shortened;
 use crate::peer::home::{self, Home, read_json, write_json};
 use crate::sync::{Engine, Walk};
 

@@ -20,7 +20,7 @@ pub struct OmittedCopies {
 
 impl OmittedCopies {
     /// `rule` is the one that ignores the original.
-    pub(super) fn add(&mut self, path: &RelPath, rule: &str) {
+    pub(crate) fn add(&mut self, path: &RelPath, rule: &str) {
         self.count += 1;
         if self.named.len() < MAX_NAMED {
             self.named.push((path.clone(), rule_for(path, rule)));

@@ -1,0 +1,23 @@
+//! What a backup stores about its runs. Runs share their listings, so all of it is stored twice: in `.sync/catalog`, and in
+//! `.sync/catalog-copy`.
+//!
+//! - `entry` describes one name, and `page` encodes the entries of a directory.
+//! - `packs` stores the pages. `tree` reads and compares whole trees.
+//! - `head` names the tree of the plain copy, and `records` those of the runs.
+
+mod copies;
+pub(crate) mod encoding;
+mod entry;
+mod head;
+mod packs;
+mod page;
+mod records;
+mod tree;
+
+pub(crate) use copies::{DIRECTORIES, make_directories};
+pub(crate) use entry::{Body, Entry, Special};
+pub(crate) use head::{Head, Next};
+pub(crate) use packs::Packs;
+pub(crate) use page::{empty_listing, listing_id};
+pub(crate) use records::{Ending, Line, Record, Records, Report};
+pub(crate) use tree::{Root, Trees, pair_up};

@@ -1,0 +1,1 @@
+//! `log`, `diff`, `blame`, `why`, `ls` and `checkout` in a backup, which compare successive runs.

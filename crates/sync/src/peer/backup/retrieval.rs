@@ -1,0 +1,1 @@
+//! Selects the versions of a backup of trees for `restore` and `ls`.

@@ -1,0 +1,1 @@
+//! The messages between a source and a remote backup.
