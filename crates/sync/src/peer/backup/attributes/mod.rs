@@ -1,7 +1,7 @@
-//! The list of the attributes and hard links of a run's files. Events lack them, because two-way peers have different users.
+//! The list of all that a restore needs beside the versions: attributes, hard links, special files, and the times of directories and links.
 //!
-//! `source` makes the list, and `stored` keeps it in the backup. Neighbours mostly have the same attributes, so a list names only the
-//! paths at which they change. It therefore does not show which paths it covers: those of its run.
+//! [`Description::of_tree`] makes the list for a restore, and `stored` reads the lists of 0.8.0's runs. Neighbours mostly have the same
+//! attributes, so a list names only the paths at which they change. It therefore does not show which paths it covers: those of its run.
 
 pub(in crate::peer) mod source;
 pub(in crate::peer) mod stored;
@@ -12,8 +12,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::backup::catalog::{self, Body, Special};
 use crate::folder::attributes::{Attributes, Blob, Id};
-use crate::merge::RelPath;
+use crate::merge::{Entry, RelPath, WallTime};
 use crate::peer::paths::Name;
 
 /// The limit for a list, before and after its compression.
@@ -57,8 +58,53 @@ pub(in crate::peer) struct List {
     table: Vec<Attributes>,
     /// Sorted. Each path and those after it have the attributes at this position of `table`. `None` means that they are unknown.
     from: Vec<(Name, Option<usize>)>,
-    /// Sorted. The names of files that have several, each with one name that stands for its file.
+    /// Sorted. The names of files that have several, each with a name that stands for its file. That need not be a path of the run.
     links: Vec<(Name, Name)>,
+    /// Sorted. They have no versions, because 0.8.0 could not read those.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(in crate::peer) specials: Vec<SpecialFile>,
+    /// Sorted. The modification times of the directories, including the top one, and of the symbolic links.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    times: Vec<(Name, WallTime)>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(in crate::peer) struct SpecialFile {
+    pub(in crate::peer) path: Name,
+    pub(in crate::peer) kind: Special,
+    pub(in crate::peer) mode: u32,
+    pub(in crate::peer) mtime: WallTime,
+}
+
+/// Entries of a catalog, in the form in which a restore receives them.
+pub(in crate::peer) struct Description {
+    pub(in crate::peer) versions: Vec<(RelPath, Entry)>,
+    /// `None` if no source has described any entry, as in an adopted copy.
+    pub(in crate::peer) list: Option<List>,
+}
+
+impl Description {
+    /// `entries` must be sorted by path, and begin with the directories above the selected path. `names` are those of the run's record.
+    pub(in crate::peer) fn of_tree(
+        top: &catalog::Entry,
+        entries: impl IntoIterator<Item = (RelPath, catalog::Entry)>,
+        names: &[(Id, String)],
+    ) -> Self {
+        let mut builder = Builder::default();
+        let top_mode = top.attributes.is_some().then_some(top.mode);
+        builder.describe(&RelPath::root(), top.clone());
+        let mut versions = Vec::new();
+        for (path, entry) in entries {
+            if let Some(version) = builder.describe(&path, entry) {
+                versions.push((path, version));
+            }
+        }
+        let mut list = List { mode: top_mode, keeps_nfs4_acls: true, ..builder.list };
+        let ids: BTreeSet<_> = list.table.iter().flat_map(Attributes::ids).collect();
+        list.names = names.iter().filter(|(id, _)| ids.contains(id)).cloned().collect();
+        let is_described = !list.table.is_empty() || !list.specials.is_empty();
+        Self { versions, list: is_described.then_some(list) }
+    }
 }
 
 impl List {
@@ -81,6 +127,12 @@ impl List {
     /// Returns the name that stands for all hard links of `path`.
     pub(in crate::peer) fn file_of(&self, path: &RelPath) -> Option<&RelPath> {
         self.links.binary_search_by(|(link, _)| link.0.cmp(path)).ok().map(|at| &self.links[at].1.0)
+    }
+
+    /// Returns the modification time of a directory or a symbolic link.
+    pub(in crate::peer) fn time_of(&self, path: &RelPath) -> Option<WallTime> {
+        let at = self.times.binary_search_by(|(name, _)| name.0.cmp(path)).ok()?;
+        Some(self.times[at].1)
     }
 
     pub(in crate::peer) fn to_bytes(&self) -> Vec<u8> {
@@ -124,6 +176,36 @@ impl Builder {
     /// The paths must come in their order.
     fn link(&mut self, path: &RelPath, file: &RelPath) {
         self.list.links.push((Name(path.clone()), Name(file.clone())));
+    }
+
+    /// Adds all that the version of `entry` lacks, and returns that version. The paths must come in their order.
+    fn describe(&mut self, path: &RelPath, mut entry: catalog::Entry) -> Option<Entry> {
+        // A version always lets its owner read it. The attributes say which of these bits the source lacked.
+        let to_read = match entry.body {
+            Body::File { .. } => 0o400,
+            Body::Directory { .. } if !path.is_root() => 0o500,
+            Body::Directory { .. } | Body::Symlink { .. } | Body::Special(_) => 0,
+        };
+        if let Some(attributes) = &mut entry.attributes {
+            attributes.lacking = to_read & !entry.mode;
+        }
+        entry.mode |= to_read;
+        self.push(path, entry.attributes.as_ref());
+        if let Some(key) = entry.link {
+            // The key is the same in each query, so that the links between several selected paths survive.
+            self.link(path, &RelPath::new(format!("{key:016x}")).expect("digits are a valid name"));
+        }
+        let name = || Name(path.clone());
+        match entry.body {
+            Body::Special(kind) => {
+                self.list.specials.push(SpecialFile { path: name(), kind, mode: entry.mode, mtime: entry.mtime });
+            }
+            Body::Directory { .. } | Body::Symlink { .. } if entry.attributes.is_some() => {
+                self.list.times.push((name(), entry.mtime));
+            }
+            Body::File { .. } | Body::Directory { .. } | Body::Symlink { .. } => {}
+        }
+        entry.synchronised()
     }
 
     fn finish(self, mode: Option<u32>, name: impl Fn(Id) -> Option<String>) -> List {
