@@ -1,25 +1,39 @@
 //! Reads the runs of a backup. It needs no lock and writes nothing, so a run may be under way.
+//!
+//! `search` reads one content, and tries its likely places first. `index` knows all other places.
+
+mod index;
+mod search;
 
 use std::io;
 
+use index::Locator;
+use search::Search;
+
 use super::catalog::{Head, Packs, Records, Trees};
 use crate::folder::BackupDisk;
-use crate::merge::{ContentId, RelPath};
+use crate::merge::{ContentId, RelPath, WallTime};
 
 pub(crate) struct Reader<D> {
     pub(crate) disk: D,
     pub(crate) head: Head,
     pub(crate) records: Records,
     packs: Packs,
+    locator: Locator,
 }
 
 impl<D: BackupDisk> Reader<D> {
     pub(crate) fn open(disk: D) -> io::Result<Self> {
         // A pack is written before the head or the record that needs it.
         let records = Records::read(&disk)?;
-        let head = Head::read(&disk)?.ok_or_else(|| io::Error::other("its catalog has no head"))?;
+        let head = match Head::read(&disk) {
+            Ok(Some(head)) => head,
+            Ok(None) => head_of_last_run(&records).ok_or_else(|| io::Error::other("its catalog has no head"))?,
+            Err(error) => head_of_last_run(&records).ok_or(error)?,
+        };
         let packs = Packs::open(&disk)?;
-        Ok(Self { disk, head, records, packs })
+        let locator = Locator::new(head.clone());
+        Ok(Self { disk, head, records, packs, locator })
     }
 
     pub(crate) const fn trees(&self) -> Trees<'_, D> {
@@ -28,13 +42,46 @@ impl<D: BackupDisk> Reader<D> {
 
     /// Passes a content to `take` in verified pieces of at most 4 MiB. `path` is where its run has it. Returns false if a piece is
     /// missing or damaged. The caller must then discard the earlier ones.
+    ///
+    /// An error of the disk is returned only if no other place has the piece.
     pub(crate) fn read(
         &self,
-        _path: &RelPath,
-        _content: ContentId,
-        _size: u64,
-        _take: &mut dyn FnMut(&[u8]) -> io::Result<()>,
+        path: &RelPath,
+        content: ContentId,
+        size: u64,
+        take: &mut dyn FnMut(&[u8]) -> io::Result<()>,
     ) -> io::Result<bool> {
-        todo!() // STUB
+        self.search(Some(path), content, size).read(take)
     }
+
+    /// Like [`Self::read`], for a content whose path may be unknown. That can cost one scan of the head for all such contents.
+    pub(crate) fn read_from_anywhere(
+        &self,
+        path: Option<&RelPath>,
+        content: ContentId,
+        size: u64,
+        take: &mut dyn FnMut(&[u8]) -> io::Result<()>,
+    ) -> io::Result<bool> {
+        self.search(path, content, size).read(take)
+    }
+
+    /// Returns true if the content can be read. This reads all of it.
+    pub(crate) fn is_intact(&self, path: Option<&RelPath>, content: ContentId, size: u64) -> io::Result<bool> {
+        self.read_from_anywhere(path, content, size, &mut |_| Ok(()))
+    }
+
+    /// Returns true if all parts of the content exist, even if they are damaged.
+    pub(crate) fn is_present(&self, content: ContentId, size: u64) -> io::Result<bool> {
+        self.search(None, content, size).is_present()
+    }
+
+    fn search<'a>(&'a self, path: Option<&'a RelPath>, content: ContentId, size: u64) -> Search<'a, D> {
+        Search::new(self.trees(), &self.locator, path, content, size)
+    }
+}
+
+/// Stands in for a head of which both copies are lost. Each content is verified, so a wrong guess only hides some.
+fn head_of_last_run(records: &Records) -> Option<Head> {
+    let (_, last) = records.runs().next_back()?;
+    Some(Head { serial: 0, root: last.root, next: None, checked: WallTime(0), running: None })
 }

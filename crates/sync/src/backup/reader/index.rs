@@ -1,0 +1,285 @@
+//! Finds the contents and chunks that are not at their likely places. Each table is built at its first use.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::{Arc, Mutex, OnceLock};
+
+use crate::backup::catalog::{Body, Entry, Head, Packs, Root, Trees};
+use crate::backup::tasks::lock;
+use crate::folder::store::{CHUNKS, FILES, content_in, directories, item_path};
+use crate::folder::{BackupDisk, Manifest, Store, WHOLE, hash};
+use crate::merge::{ChunkId, ContentId, ListingId, RelPath};
+
+/// A search gives up after this many changes of the head.
+const MAX_HEADS: usize = 100;
+/// A scan opens the packs again after at most this many unreadable listings.
+const MAX_REOPENINGS: usize = 10;
+
+/// Keeps the index of the newest head that a search has seen.
+pub(super) struct Locator {
+    index: Mutex<Arc<Index>>,
+}
+
+impl Locator {
+    pub(super) fn new(head: Head) -> Self {
+        Self { index: Mutex::new(Arc::new(Index::new(head))) }
+    }
+
+    pub(super) fn root(&self) -> Root {
+        lock(&self.index).head.root
+    }
+
+    /// Repeats `attempt` until it finds something, or has failed while the head stayed the same.
+    pub(super) fn search<T>(
+        &self,
+        disk: &impl BackupDisk,
+        mut attempt: impl FnMut(&Index) -> Option<T>,
+    ) -> io::Result<Option<T>> {
+        for _ in 0..MAX_HEADS {
+            let index = Arc::clone(&lock(&self.index));
+            if let Some(found) = attempt(&index) {
+                return Ok(Some(found));
+            }
+            match Head::read(disk) {
+                Ok(Some(head)) if head.serial != index.head.serial => {
+                    let mut current = lock(&self.index);
+                    if current.head.serial != head.serial {
+                        *current = Arc::new(Index::new(head));
+                    }
+                }
+                // During a batch, a file may have moved to a place that the attempt had passed.
+                Ok(_) | Err(_) if index.head.next.is_some() => return Ok(attempt(&index)),
+                Ok(_) | Err(_) => return Ok(None),
+            }
+        }
+        Err(io::Error::other("the backup keeps changing"))
+    }
+}
+
+/// The places of all contents and chunks under one head. They are only candidates: ids are shortened, and files can be damaged.
+pub(super) struct Index {
+    head: Head,
+    files: OnceLock<Files>,
+    stored: OnceLock<Stored>,
+    chunks: OnceLock<Chunks>,
+}
+
+impl Index {
+    const fn new(head: Head) -> Self {
+        Self { head, files: OnceLock::new(), stored: OnceLock::new(), chunks: OnceLock::new() }
+    }
+
+    fn files(&self, disk: &impl BackupDisk) -> &Files {
+        self.files.get_or_init(|| Files::scan(disk, &self.head))
+    }
+
+    fn stored(&self, disk: &impl BackupDisk) -> &Stored {
+        self.stored.get_or_init(|| Stored::list(disk))
+    }
+
+    /// Returns the files that may have all of a content, in the order in which a batch moves a file.
+    pub(super) fn whole_files<'a>(
+        &'a self,
+        disk: &'a impl BackupDisk,
+        content: ContentId,
+        size: u64,
+    ) -> impl Iterator<Item = RelPath> + 'a {
+        let is_in_batch = self.head.next.is_some();
+        let in_head = self.files(disk).paths(content);
+        let in_head = in_head.flat_map(move |path| is_in_batch.then(|| arriving_path(&path)).into_iter().chain([path]));
+        let twins = std::iter::once_with(move || self.stored(disk).twins.get(&content));
+        in_head.chain([stored_path(content, size)]).chain(twins.flatten().flatten().cloned())
+    }
+
+    /// Returns the large contents that have a chunk, and that may exist as a whole file.
+    pub(super) fn holders(&self, disk: &impl BackupDisk, chunk: ChunkId) -> &[Holder] {
+        let Chunks { holders } = self.chunks.get_or_init(|| Chunks::read(disk, self));
+        let prefix = prefix_of(chunk);
+        let rest = &holders[holders.partition_point(|holder| holder.chunk < prefix)..];
+        &rest[..rest.partition_point(|holder| holder.chunk == prefix)]
+    }
+}
+
+/// Returns the place of a whole old version.
+pub(super) fn stored_path(content: ContentId, size: u64) -> RelPath {
+    item_path(if size <= WHOLE { CHUNKS } else { FILES }, content)
+}
+
+/// Returns the place of a file before its batch renames it to `path`.
+pub(super) fn arriving_path(path: &RelPath) -> RelPath {
+    RelPath::private("new/").with_suffix(path.as_bytes())
+}
+
+/// Returns `None` if the manifest is missing or damaged.
+pub(super) fn stored_manifest(disk: &impl BackupDisk, content: ContentId) -> io::Result<Option<Manifest>> {
+    Store::default().manifest(disk, content)
+}
+
+fn prefix_of(chunk: ChunkId) -> u64 {
+    ContentId(chunk.0).prefix()
+}
+
+/// The files of the head's trees, in about 24 bytes and the name for each.
+#[derive(Default)]
+struct Files {
+    /// Sorted by content. Those of the head's root come before those of its next tree.
+    rows: Vec<Row>,
+    directories: Vec<RelPath>,
+    names: Vec<u8>,
+    large: BTreeSet<ContentId>,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Row {
+    content: u64,
+    name_start: usize,
+    name_len: u8,
+    directory: u32,
+}
+
+impl Files {
+    /// Leaves out the listings that cannot be read, so that they hide no other file.
+    fn scan(disk: &impl BackupDisk, head: &Head) -> Self {
+        let mut files = Self::default();
+        let mut listings = Listings { disk, packs: Packs::open(disk).unwrap_or_default(), reopenings: 0 };
+        let mut seen = BTreeSet::new();
+        for root in [head.root].into_iter().chain(head.next.as_ref().map(|next| next.root)) {
+            let top = listings.read(root.0).first().and_then(Entry::listing);
+            let mut open = Vec::from_iter(top.map(|listing| (RelPath::root(), listing)));
+            while let Some((directory, listing)) = open.pop() {
+                // Both trees share most of their directories.
+                if head.next.is_some() && !seen.insert((directory.clone(), listing)) {
+                    continue;
+                }
+                let entries = listings.read(listing);
+                for entry in &entries {
+                    if let Some(listing) = entry.listing()
+                        && let Ok(path) = directory.join(&entry.name)
+                    {
+                        open.push((path, listing));
+                    }
+                }
+                files.add(directory, &entries);
+            }
+        }
+        files.rows.sort_unstable();
+        files
+    }
+
+    fn add(&mut self, directory: RelPath, entries: &[Entry]) {
+        for entry in entries {
+            let Body::File { size: size @ 1.., content } = entry.body else { continue };
+            self.rows.push(Row {
+                content: content.prefix(),
+                name_start: self.names.len(),
+                name_len: entry.name.len() as u8,
+                directory: self.directories.len() as u32,
+            });
+            self.names.extend_from_slice(&entry.name);
+            if size > WHOLE {
+                self.large.insert(content);
+            }
+        }
+        self.directories.push(directory);
+    }
+
+    fn paths(&self, content: ContentId) -> impl Iterator<Item = RelPath> {
+        let prefix = content.prefix();
+        let rest = &self.rows[self.rows.partition_point(|row| row.content < prefix)..];
+        rest.iter().take_while(move |row| row.content == prefix).filter_map(|row| {
+            let name = &self.names[row.name_start..][..row.name_len.into()];
+            self.directories[row.directory as usize].join(name).ok()
+        })
+    }
+}
+
+/// Reads listings while another process may merge the packs.
+struct Listings<'a, D> {
+    disk: &'a D,
+    packs: Packs,
+    reopenings: usize,
+}
+
+impl<D: BackupDisk> Listings<'_, D> {
+    /// Returns no entries if the listing cannot be read.
+    fn read(&mut self, id: ListingId) -> Vec<Entry> {
+        if let Ok(entries) = (Trees { disk: self.disk, packs: &self.packs }).listing(id) {
+            return entries;
+        }
+        self.reopenings += 1;
+        if self.reopenings <= MAX_REOPENINGS
+            && let Ok(packs) = Packs::open(self.disk)
+        {
+            self.packs = packs;
+        }
+        Trees { disk: self.disk, packs: &self.packs }.listing(id).unwrap_or_default()
+    }
+}
+
+/// The names in the store that cannot be derived from a content.
+#[derive(Default)]
+struct Stored {
+    /// The further files with one content, whose names have a suffix.
+    twins: BTreeMap<ContentId, Vec<RelPath>>,
+    large: BTreeSet<ContentId>,
+}
+
+impl Stored {
+    fn list(disk: &impl BackupDisk) -> Self {
+        let mut stored = Self::default();
+        for kind in [CHUNKS, FILES] {
+            for directory in directories(kind) {
+                for name in disk.names(&directory).unwrap_or_default() {
+                    let Some(content) = content_in(&name) else { continue };
+                    if name.contains(&b'.') {
+                        let path = directory.with_suffix(&[b"/", &name[..]].concat());
+                        stored.twins.entry(content).or_default().push(path);
+                    }
+                    if kind == FILES {
+                        stored.large.insert(content);
+                    }
+                }
+            }
+        }
+        stored
+    }
+}
+
+/// A large content that has a chunk.
+pub(super) struct Holder {
+    chunk: u64,
+    pub(super) content: Arc<ContentId>,
+    pub(super) offset: u64,
+}
+
+struct Chunks {
+    /// Sorted by chunk.
+    holders: Vec<Holder>,
+}
+
+impl Chunks {
+    fn read(disk: &impl BackupDisk, index: &Index) -> Self {
+        let mut holders = Vec::new();
+        for content in index.files(disk).large.union(&index.stored(disk).large) {
+            let manifest = stored_manifest(disk, *content).ok().flatten().or_else(|| {
+                // Even a damaged file has most of the chunks.
+                let mut files = index.whole_files(disk, *content, u64::MAX);
+                files.find_map(|path| hash(disk, &path, disk.stat(&path).ok()?.size).ok())
+            });
+            let content = Arc::new(*content);
+            let mut previous = None;
+            for (chunk, range) in manifest.unwrap_or_default().ranges() {
+                // A hole repeats one chunk.
+                if previous.replace(chunk) != Some(chunk) {
+                    holders.push(Holder {
+                        chunk: prefix_of(chunk),
+                        content: Arc::clone(&content),
+                        offset: range.start,
+                    });
+                }
+            }
+        }
+        holders.sort_unstable_by_key(|holder| holder.chunk);
+        Self { holders }
+    }
+}
