@@ -1,39 +1,39 @@
 //! A deterministic in-memory disk with fault injection.
 
-use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
-use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::SeedableRng;
 use rustix::io::Errno;
 
 use super::inodes::{Inode, Inodes};
-pub use super::state::Quirks;
-use super::state::{Rename, ScheduledSave, State};
+use super::state::{MOUNTED, Rename, ScheduledSave, State};
+pub use super::state::{Numbering, Quirks};
+use crate::backup::tasks::lock;
 use crate::folder::{FailedEntry, FileSystem, Kind, Listing, Stat, not_a_file};
 use crate::merge::{RelPath, WallTime};
 
 /// The block size. Holes start and end at multiples of this size.
 const BLOCK: usize = 4096;
 
-/// The device number of a mounted file system, with the bit that marks a mount point.
-const MOUNTED: u64 = 1 << 63 | 2;
-
 /// A handle for a simulated disk, held by either the sync engine or a simulated user. All handles share the same files, but injected errors
 /// affect only the engine.
 #[derive(Debug)]
 pub struct SimDisk {
-    state: Rc<RefCell<State>>,
-    is_peer: bool,
+    state: Arc<Mutex<State>>,
+    pub(super) is_peer: bool,
 }
 
 /// An open file, and the path under which it was opened.
 #[derive(Clone, Debug)]
 pub struct SimFile {
-    inode: u64,
-    path: RelPath,
+    pub(super) inode: u64,
+    pub(super) path: RelPath,
+    /// Keeps the inode's number from being reused.
+    _handle: Arc<()>,
     /// True if the sync engine may write through this handle. Simulated users can write through any handle.
     is_writable: bool,
 }
@@ -61,34 +61,42 @@ impl SimDisk {
             scheduled_save: None,
             scheduled_removal: None,
             open_for_writing: BTreeSet::new(),
+            hook: None,
+            since_tick: 0,
+            task_order: ChaCha8Rng::seed_from_u64(0),
+            released: Vec::new(),
         };
-        Self { state: Rc::new(RefCell::new(state)), is_peer: true }
+        Self { state: Arc::new(Mutex::new(state)), is_peer: true }
     }
 
     /// Returns a handle for a simulated user or a test assertion. Injected errors do not affect this handle.
     pub fn editor(&self) -> Self {
-        Self { state: Rc::clone(&self.state), is_peer: false }
+        Self { state: Arc::clone(&self.state), is_peer: false }
     }
 
     /// Returns another handle for the sync engine, for example to restart it.
     pub fn peer(&self) -> Self {
-        Self { state: Rc::clone(&self.state), is_peer: true }
+        Self { state: Arc::clone(&self.state), is_peer: true }
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
     }
 
     /// Sets the clock. The clock does not advance by itself, so many changes get the same timestamp, as on real disks.
     pub fn set_now(&self, now: WallTime) {
-        self.state.borrow_mut().now = now;
+        self.state().now = now;
     }
 
     /// Sets the free space in bytes.
     pub fn set_space(&self, bytes: u64) {
-        self.state.borrow_mut().space = bytes;
+        self.state().space = bytes;
     }
 
     /// Makes the sync engine's calls at or below `path` fail with `error`, such as `EIO`, `EACCES` or `ESTALE`. `None` removes the error.
     /// `ENOTCONN` simulates a dead mount, for which the listing of its parent has no metadata either.
     pub fn set_error(&self, path: RelPath, error: Option<Errno>) {
-        let errors = &mut self.state.borrow_mut().errors;
+        let errors = &mut self.state().errors;
         match error {
             Some(error) => errors.insert(path, error),
             None => errors.remove(&path),
@@ -97,39 +105,39 @@ impl SimDisk {
 
     /// Returns true if an error is injected at any path.
     pub fn has_errors(&self) -> bool {
-        !self.state.borrow().errors.is_empty()
+        !self.state().errors.is_empty()
     }
 
     /// Returns true if the disk is so full that the engine may fail to start.
     pub fn is_full(&self) -> bool {
-        self.state.borrow().space < 1 << 20
+        self.state().space < 1 << 20
     }
 
     /// Call this while no engine runs, and before any name has an `ä`.
     #[cfg(test)]
     pub(crate) fn imitate_apfs(&self) {
         self.break_sync_all();
-        self.state.borrow_mut().is_apfs = true;
+        self.state().is_apfs = true;
     }
 
     #[cfg(test)]
     pub(crate) fn whole_flushes(&self) -> usize {
-        self.state.borrow().whole_flushes
+        self.state().whole_flushes
     }
 
     /// Makes a flush of the whole file system succeed without an effect.
     pub(crate) fn break_sync_all(&self) {
-        self.state.borrow_mut().can_sync_all = false;
+        self.state().can_sync_all = false;
     }
 
     /// Gives the disk another device number.
     pub(crate) fn renumber(&self, device: u64) {
-        self.state.borrow_mut().device = device;
+        self.state().device = device;
     }
 
     /// Sets the modification time of all files to the current time, as `cp -r` does.
     pub(crate) fn renew_dates(&self) {
-        let mut state = self.state.borrow_mut();
+        let mut state = self.state();
         let now = state.now;
         state.inodes.renew_dates(now);
     }
@@ -139,7 +147,7 @@ impl SimDisk {
     /// # Errors
     /// Fails if the directory does not exist.
     pub fn set_mounted(&self, path: &RelPath, is_mounted: bool) -> io::Result<()> {
-        let mut state = self.state.borrow_mut();
+        let mut state = self.state();
         let inode = state.find(path)?;
         let node = state.inodes.get_mut(inode).expect("it was found");
         (node.device, node.is_unmounted) = (MOUNTED, !is_mounted);
@@ -148,40 +156,40 @@ impl SimDisk {
 
     /// Simulates killing the sync engine after `calls` more disk calls. All its later calls fail and have no effect.
     pub fn stop_after(&self, calls: u64) {
-        self.state.borrow_mut().calls_left = Some(calls);
+        self.state().calls_left = Some(calls);
     }
 
     /// Returns true if the simulated kill that `stop_after` scheduled has happened.
     pub fn has_stopped(&self) -> bool {
-        self.state.borrow().calls_left == Some(0)
+        self.state().calls_left == Some(0)
     }
 
     /// Lets the sync engine use the disk again after a simulated kill. All written data is kept.
     pub fn restart(&self) {
-        self.state.borrow_mut().calls_left = None;
+        self.state().calls_left = None;
     }
 
     /// Schedules a simulated user's write to `path`, to happen after `calls` more disk calls of the sync engine. If the file is missing at
     /// that point, the write waits for the first later disk call that finds the file present.
     pub fn save_after(&self, calls: u64, path: RelPath, bytes: Vec<u8>, is_in_place: bool) {
-        self.state.borrow_mut().scheduled_save =
+        self.state().scheduled_save =
             Some(ScheduledSave { calls_before: calls, path, bytes, is_in_place, old_content: None });
     }
 
     /// Simulates a user who removes `path` as soon as the sync engine has created it.
     #[cfg(test)]
     pub(crate) fn remove_on_arrival(&self, path: RelPath) {
-        self.state.borrow_mut().scheduled_removal = Some(path);
+        self.state().scheduled_removal = Some(path);
     }
 
     /// If the write that `save_after` scheduled has happened, returns the file's previous content and clears the schedule.
     pub fn saved_over(&self) -> Option<Vec<u8>> {
-        self.state.borrow_mut().scheduled_save.take_if(|visit| visit.old_content.is_some())?.old_content
+        self.state().scheduled_save.take_if(|visit| visit.old_content.is_some())?.old_content
     }
 
     /// Returns `path` with the case and Unicode form that its existing components have on the disk.
     pub fn spelled(&self, path: &RelPath) -> RelPath {
-        self.state.borrow().spelled(path)
+        self.state().spelled(path)
     }
 
     /// Returns true if `path` cannot be created because an existing name differs from it only in case or Unicode form.
@@ -191,18 +199,18 @@ impl SimDisk {
 
     /// Returns true if this disk would alter the last component of `path`, for example by Unicode normalisation.
     pub(super) fn changes_name(&self, path: &RelPath) -> bool {
-        *self.state.borrow().key_and_spelling(path.name()).1 != *path.name()
+        *self.state().key_and_spelling(path.name()).1 != *path.name()
     }
 
     /// Returns the content of a file, regardless of its permissions. Returns an empty vector if the file does not exist.
     pub fn contents(&self, path: &RelPath) -> Vec<u8> {
-        let state = self.state.borrow();
+        let state = self.state();
         state.find(path).map(|inode| state.node(inode).bytes.clone()).unwrap_or_default()
     }
 
     /// Flips a bit in the first byte of a file, without changing its metadata.
     pub fn damage(&self, path: &RelPath) {
-        let mut state = self.state.borrow_mut();
+        let mut state = self.state();
         let inode = state.find(path).expect("it is there");
         state.inodes.get_mut(inode).expect("it was found").bytes[0] ^= 1;
     }
@@ -210,52 +218,61 @@ impl SimDisk {
     /// Simulates a program that opens a file for writing.
     pub fn open_to_edit(&self, path: &RelPath) -> io::Result<SimFile> {
         let file = self.editor().open(path)?;
-        self.state.borrow_mut().open_for_writing.insert(file.inode);
+        self.state().open_for_writing.insert(file.inode);
         Ok(file)
     }
 
     /// Closes a file from `open_to_edit`.
     pub fn close_edited(&self, file: &SimFile) {
-        self.state.borrow_mut().open_for_writing.remove(&file.inode);
+        self.state().open_for_writing.remove(&file.inode);
     }
 
     pub fn backup(&self) -> Backup {
-        let state = self.state.borrow();
+        let state = self.state();
         Backup(state.inodes.copied(state.now))
     }
 
     /// Makes all data on the disk durable.
     pub fn settle(&self) {
-        self.state.borrow_mut().inodes.sync_all();
+        self.state().inodes.sync_all();
     }
 
     /// Replaces all files with those of a backup.
     pub fn restore(&self, backup: &Backup) {
-        let mut state = self.state.borrow_mut();
+        let mut state = self.state();
         state.inodes = backup.0.copied(state.now);
+        state.released.clear();
     }
 
     /// Removes all injected faults, and cancels any write that `save_after` has scheduled.
     pub fn heal(&self) {
-        let mut state = self.state.borrow_mut();
+        let mut state = self.state();
         (state.space, state.calls_left, state.scheduled_save) = (1 << 50, None, None);
         state.errors.clear();
     }
 
     /// Simulates a power failure, which loses a random part of the unsynced data and closes all files.
     pub fn cut_power(&self, rng: &mut ChaCha8Rng) {
-        let mut state = self.state.borrow_mut();
+        let mut state = self.state();
         state.calls_left = None;
         let before = state.inodes.allocated_bytes();
         state.inodes.cut_power(rng);
+        state.released.clear();
         state.space = (state.space + before).saturating_sub(state.inodes.allocated_bytes());
     }
 
     /// Begins every disk call that accesses `paths`. If the caller is the sync engine, this function first performs a scheduled user write
     /// that is due, and then fails if an error has been injected.
-    fn call(&self, paths: &[&RelPath]) -> io::Result<RefMut<'_, State>> {
-        let mut state = self.state.borrow_mut();
+    pub(super) fn call(&self, paths: &[&RelPath]) -> io::Result<MutexGuard<'_, State>> {
+        let mut state = self.state();
         if self.is_peer {
+            if let Some(mut hook) = state.hook.take() {
+                drop(state); // the hook uses the disk
+                let verdict = (hook.0)();
+                state = self.state();
+                state.hook = Some(hook);
+                verdict?;
+            }
             state.run_scheduled_save();
             state.run_scheduled_removal();
             match &mut state.calls_left {
@@ -273,7 +290,7 @@ impl SimDisk {
 }
 
 impl SimFile {
-    fn node<'a>(&self, state: &'a mut State) -> Result<&'a mut Inode, Errno> {
+    pub(super) fn node<'a>(&self, state: &'a mut State) -> Result<&'a mut Inode, Errno> {
         state.inodes.get_mut(self.inode).ok_or(Errno::BADF)
     }
 }
@@ -292,9 +309,7 @@ impl FileSystem for SimDisk {
             Kind::Directory if node.mode & 0o100 == 0 && !node.names.is_empty() => Err(Errno::ACCESS.into()),
             Kind::Directory if node.is_unmounted => Ok(Vec::new()),
             Kind::Directory => {
-                let stat = |(name, inode): &(Box<[u8]>, u64)| {
-                    (name.clone(), stat_of(*inode, state.node(*inode), state.device))
-                };
+                let stat = |(name, inode): &(Box<[u8]>, u64)| (name.clone(), state.stat(*inode));
                 let mut all: Vec<_> = node.names.values().map(stat).collect();
                 all.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
                 Ok(all)
@@ -306,7 +321,7 @@ impl FileSystem for SimDisk {
     /// The other injected errors leave the metadata in a listing, as for an inode that is still cached.
     fn list_each(&self, directory: &RelPath) -> io::Result<Listing> {
         let (mut readable, mut failed) = (self.list(directory)?, Vec::new());
-        let state = self.state.borrow();
+        let state = self.state();
         for (path, error) in state.errors.iter().filter(|(_, error)| self.is_peer && **error == Errno::NOTCONN) {
             for (_, stat) in readable.extract_if(.., |(name, _)| path.is_in(directory) && **name == *path.name()) {
                 let may_be_directory = stat.kind == Kind::Directory;
@@ -319,11 +334,11 @@ impl FileSystem for SimDisk {
     fn stat(&self, path: &RelPath) -> io::Result<Stat> {
         let state = self.call(&[path])?;
         let inode = state.find(path)?;
-        Ok(stat_of(inode, state.node(inode), state.device))
+        Ok(state.stat(inode))
     }
 
     fn has_spelling(&self, path: &RelPath) -> io::Result<bool> {
-        Ok(self.state.borrow().has_spelling(path))
+        Ok(self.state().has_spelling(path))
     }
 
     fn read_link(&self, path: &RelPath) -> io::Result<Box<[u8]>> {
@@ -338,14 +353,20 @@ impl FileSystem for SimDisk {
         let node = state.node(inode);
         match node.kind {
             Kind::File | Kind::Directory if node.mode & 0o400 == 0 => Err(Errno::ACCESS.into()),
-            Kind::File => Ok(SimFile { inode, path: path.clone(), is_writable: !self.is_peer }),
+            Kind::File => Ok(SimFile {
+                inode,
+                path: path.clone(),
+                _handle: Arc::clone(&node.handles),
+                is_writable: !self.is_peer,
+            }),
             Kind::Directory | Kind::Symlink | Kind::Other(_) => Err(not_a_file()),
         }
     }
 
     fn create(&self, path: &RelPath) -> io::Result<SimFile> {
-        let inode = self.call(&[path])?.make(path, Kind::File, 0o600, b"")?;
-        Ok(SimFile { inode, path: path.clone(), is_writable: true })
+        let mut state = self.call(&[path])?;
+        let inode = state.make(path, Kind::File, 0o600, b"")?;
+        Ok(SimFile { inode, path: path.clone(), _handle: Arc::clone(&state.node(inode).handles), is_writable: true })
     }
 
     fn open_to_write(&self, path: &RelPath) -> io::Result<SimFile> {
@@ -354,8 +375,8 @@ impl FileSystem for SimDisk {
 
     fn stat_file(&self, file: &SimFile) -> io::Result<Stat> {
         let mut state = self.call(&[&file.path])?;
-        let own = state.device;
-        Ok(stat_of(file.inode, file.node(&mut state)?, own))
+        file.node(&mut state)?;
+        Ok(state.stat(file.inode))
     }
 
     fn read_at(&self, file: &SimFile, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
@@ -404,15 +425,15 @@ impl FileSystem for SimDisk {
     }
 
     fn has_writer(&self, file: &SimFile) -> bool {
-        self.state.borrow().open_for_writing.contains(&file.inode)
+        self.state().open_for_writing.contains(&file.inode)
     }
 
     fn reports_writes(&self) -> bool {
-        !self.state.borrow().is_apfs
+        !self.state().is_apfs
     }
 
     fn send_to_device(&self, file: &SimFile) -> io::Result<bool> {
-        let mut state = self.state.borrow_mut();
+        let mut state = self.state();
         if state.is_apfs {
             state.on_device.push(file.inode);
         }
@@ -451,8 +472,12 @@ impl FileSystem for SimDisk {
         Ok(())
     }
 
+    fn has_unique_inode(&self, _path: &RelPath) -> bool {
+        self.state().quirks.numbering != Numbering::ReusedWithoutBirthTimes
+    }
+
     fn creates_alike(&self, _a: &RelPath, _b: &RelPath) -> bool {
-        let Quirks { folds_case, normalises, .. } = self.state.borrow().quirks;
+        let Quirks { folds_case, normalises, .. } = self.state().quirks;
         !folds_case && !normalises
     }
 
@@ -470,7 +495,7 @@ impl FileSystem for SimDisk {
     }
 
     fn send_directory_to_device(&self, directory: &RelPath) -> io::Result<Option<u64>> {
-        if !self.state.borrow().is_apfs {
+        if !self.state().is_apfs {
             return Ok(None);
         }
         let mut state = self.call(&[directory])?;
@@ -496,7 +521,7 @@ impl FileSystem for SimDisk {
     }
 
     fn can_sync_all(&self, _directory: &RelPath) -> bool {
-        self.state.borrow().can_sync_all
+        self.state().can_sync_all
     }
 
     fn has_local_ctimes(&self, _directory: &RelPath) -> bool {
@@ -543,13 +568,6 @@ impl FileSystem for SimDisk {
     fn space(&self) -> io::Result<u64> {
         Ok(self.call(&[])?.space)
     }
-}
-
-/// `own` is the device number of the disk itself.
-fn stat_of(inode: u64, node: &Inode, own: u64) -> Stat {
-    let Inode { kind, mode, mtime, ctime, links, device, is_unmounted, .. } = *node;
-    let device = if is_unmounted || device != MOUNTED { own } else { device };
-    Stat { kind, size: node.bytes.len() as u64, mode, mtime, ctime, inode, device, links }
 }
 
 #[cfg(test)]

@@ -5,11 +5,13 @@
 //! journalling file system.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
 use crate::folder::Kind;
+use crate::folder::attributes::Attributes;
 use crate::merge::WallTime;
 
 pub(super) const ROOT: u64 = 1;
@@ -25,6 +27,13 @@ pub(super) struct Inode {
     pub(super) mode: u32,
     pub(super) mtime: WallTime,
     pub(super) ctime: WallTime,
+    pub(super) born: WallTime,
+    /// The number that the inode shows instead of its own, which is unique.
+    pub(super) reused_number: Option<u64>,
+    /// Each open file has a clone.
+    pub(super) handles: Arc<()>,
+    /// The owners and the extended attributes. A power failure keeps them.
+    pub(super) attributes: Attributes,
     pub(super) links: u64,
     /// Disk space in use, in bytes. Holes use no space.
     pub(super) allocated_bytes: u64,
@@ -74,6 +83,10 @@ impl Inodes {
             mode,
             mtime,
             ctime,
+            born: now,
+            reused_number: None,
+            handles: Arc::default(),
+            attributes: Attributes::default(),
             links,
             allocated_bytes,
             device,
@@ -144,7 +157,12 @@ impl Inodes {
     /// Makes the content and metadata of an inode durable.
     pub(super) fn sync(&mut self, inode: u64) {
         if let Some(node) = self.all.get_mut(&inode) {
-            node.durable = (node.bytes.clone(), node.mode, node.mtime);
+            let (bytes, mode, mtime) = &mut node.durable;
+            if *bytes != node.bytes {
+                bytes.clone_from(&node.bytes);
+            }
+            *mode = node.mode;
+            *mtime = node.mtime;
         }
     }
 

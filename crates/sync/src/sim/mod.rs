@@ -4,8 +4,10 @@
 //! - [`net`]: engines that exchange messages in virtual time;
 //! - `users`: the file operations of simulated users;
 //! - [`disk`]: an in-memory disk with fault injection; `state`: the disk's directories and path lookup;
+//! - `backup_disk`: the further calls that a backup needs;
 //! - `inodes`: the disk's files, which lose unsynced data in a power failure.
 
+mod backup_disk;
 #[cfg(test)]
 pub(crate) mod conformance;
 pub mod disk;

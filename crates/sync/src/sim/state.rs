@@ -1,12 +1,21 @@
 //! Path lookup, creation, removal and renaming on a simulated disk, with the same errors and order of checks as Linux.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
 
+use netbelt_os::folder::Status;
+use rand_chacha::ChaCha8Rng;
+use rustix::fs::FileType;
 use rustix::io::Errno;
 
 use super::inodes::{Inode, Inodes, Names, ROOT};
-use crate::folder::Kind;
+use crate::folder::{Kind, Stat, identity};
 use crate::merge::{RelPath, WallTime};
+
+const MOUNT_POINT: u64 = 1 << 63;
+/// The device number of a mounted file system, with the bit that marks a mount point.
+pub(super) const MOUNTED: u64 = MOUNT_POINT | 2;
 
 /// The ways in which a simulated file system differs from a typical Linux file system.
 #[derive(Clone, Copy, Debug, Default)]
@@ -17,6 +26,27 @@ pub struct Quirks {
     pub normalises: bool,
     /// The file system cannot swap two names atomically.
     pub lacks_exchange: bool,
+    pub lacks_hard_links: bool,
+    pub numbering: Numbering,
+}
+
+/// How a file system selects the inode number of a new file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Numbering {
+    #[default]
+    Unique,
+    /// It takes that of a removed file, as ext4 does. The birth time tells both files apart.
+    Reused,
+    ReusedWithoutBirthTimes,
+}
+
+/// Runs before each disk call of the sync engine. If it returns an error, that call fails.
+pub(super) struct Hook(pub(super) Box<dyn FnMut() -> Result<(), Errno> + Send>);
+
+impl fmt::Debug for Hook {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Hook")
+    }
 }
 
 #[derive(Debug)]
@@ -43,6 +73,12 @@ pub(super) struct State {
     pub(super) scheduled_removal: Option<RelPath>,
     /// Inodes of the files that a program has open for writing.
     pub(super) open_for_writing: BTreeSet<u64>,
+    pub(super) hook: Option<Hook>,
+    /// The nanoseconds by which the clock is ahead of `now`, which is the time that files get.
+    pub(super) since_tick: i64,
+    pub(super) task_order: ChaCha8Rng,
+    /// The inodes without a name whose numbers are not reused yet.
+    pub(super) released: Vec<u64>,
 }
 
 /// A user's write to a file, scheduled between two disk calls of the sync engine.
@@ -96,6 +132,38 @@ impl State {
 
     pub(super) fn node(&self, inode: u64) -> &Inode {
         self.inodes.get(inode).expect("what has a name is there")
+    }
+
+    pub(super) fn stat(&self, inode: u64) -> Stat {
+        let Inode { kind, mode, mtime, ctime, links, .. } = *self.node(inode);
+        let status = self.status(inode);
+        let device = if status.is_mount_point { MOUNTED } else { status.device };
+        Stat { kind, size: status.size, mode, mtime, ctime, inode: identity(&status), device, links }
+    }
+
+    pub(super) fn status(&self, inode: u64) -> Status {
+        let node = self.node(inode);
+        let is_mounted = node.device == MOUNTED && !node.is_unmounted;
+        Status {
+            kind: match node.kind {
+                Kind::File => FileType::RegularFile,
+                Kind::Directory => FileType::Directory,
+                Kind::Symlink => FileType::Symlink,
+                Kind::Other(_) => FileType::Fifo,
+            },
+            size: node.bytes.len() as u64,
+            mode: node.mode,
+            mtime: node.mtime.0,
+            ctime: node.ctime.0,
+            born: (self.quirks.numbering == Numbering::Reused).then_some(node.born.0),
+            inode: node.reused_number.unwrap_or(inode),
+            device: if is_mounted { MOUNTED & !MOUNT_POINT } else { self.device },
+            is_mount_point: is_mounted,
+            links: node.links,
+            user: node.attributes.user,
+            group: node.attributes.group,
+            numbers: (0, 0),
+        }
     }
 
     pub(super) fn find(&self, path: &RelPath) -> Result<u64, Errno> {
@@ -202,10 +270,43 @@ impl State {
         }
         let inode = self.inodes.add(kind, mode, bytes.to_vec(), self.now);
         let device = self.node(directory).device;
-        self.inodes.get_mut(inode).expect("it is new").device = device;
+        let reused_number = self.take_released_number();
+        let node = self.inodes.get_mut(inode).expect("it is new");
+        node.device = device;
+        node.reused_number = reused_number;
         let (compared, listed) = self.key_and_spelling(path.name());
         self.inodes.link(vec![(directory, compared, Some((listed, inode)))], self.now);
         Ok(inode)
+    }
+
+    /// Returns the number of the file that was removed last, among those that are closed.
+    fn take_released_number(&mut self) -> Option<u64> {
+        let is_closed = |inode: &u64| Arc::strong_count(&self.node(*inode).handles) == 1;
+        let position = self.released.iter().rposition(is_closed)?;
+        let inode = self.released.remove(position);
+        Some(self.status(inode).inode)
+    }
+
+    /// Like `linkat`. The new name becomes durable independently of the old one, and of the data.
+    pub(super) fn hard_link(&mut self, from: &RelPath, to: &RelPath) -> Result<(), Errno> {
+        let inode = self.find(from)?;
+        let (directory, existing) = self.parent_and_inode(to)?;
+        if existing.is_some() {
+            return Err(Errno::EXIST);
+        }
+        if self.node(inode).device != self.node(directory).device {
+            return Err(Errno::XDEV);
+        }
+        self.check_writable(directory)?;
+        if self.quirks.lacks_hard_links || self.node(inode).kind == Kind::Directory {
+            return Err(Errno::PERM);
+        }
+        if self.space == 0 {
+            return Err(Errno::NOSPC);
+        }
+        let (compared, listed) = self.key_and_spelling(to.name());
+        self.inodes.link(vec![(directory, compared, Some((listed, inode)))], self.now);
+        Ok(())
     }
 
     pub(super) fn remove(&mut self, path: &RelPath, is_directory: bool) -> Result<(), Errno> {
@@ -227,6 +328,9 @@ impl State {
     fn free(&mut self, inode: u64) {
         if let Some(node) = self.inodes.get_mut(inode).filter(|node| node.links == 0) {
             self.space += std::mem::take(&mut node.allocated_bytes);
+            if self.quirks.numbering != Numbering::Unique {
+                self.released.push(inode);
+            }
         }
     }
 

@@ -209,7 +209,12 @@ impl Storm {
         let mut large = vec![0; LARGE];
         rng.fill_bytes(&mut large);
         let mut is_one_in = |many: u64| rng.next_u64().is_multiple_of(many);
-        let mut quirks = || Quirks { folds_case: is_one_in(4), normalises: is_one_in(8), lacks_exchange: is_one_in(4) };
+        let mut quirks = || Quirks {
+            folds_case: is_one_in(4),
+            normalises: is_one_in(8),
+            lacks_exchange: is_one_in(4),
+            ..Quirks::default()
+        };
         let disks = (0..plan.nodes).map(|_| quirks()).collect();
         Self {
             weights: weights.collect(),
