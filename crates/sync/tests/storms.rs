@@ -9,6 +9,7 @@ use std::thread::available_parallelism;
 use netbelt_sim::faults::Kind;
 use netbelt_sim::scenario::{Experiment, Plan};
 use netbelt_sim::sweep::sweep;
+use netbelt_sync::sim::backups;
 use netbelt_sync::sim::storm::{Figures, Storm};
 
 fn run_seeds(seeds: Range<u64>) -> Figures {
@@ -112,5 +113,39 @@ fn every_seed_converges_without_loss_or_leak() {
     assert!(
         sum.saved > 10 * seeds && sum.between > seeds / 2 && sum.copies > seeds,
         "the runs must do something: {sum}"
+    );
+}
+
+fn run_backups(seeds: impl IntoIterator<Item = u64>) -> backups::Figures {
+    let mut sum = backups::Figures::default();
+    let mut failures = Vec::new();
+    for seed in seeds {
+        match backups::run(seed) {
+            Ok(figures) => sum += figures,
+            Err(failure) if failures.is_empty() => {
+                println!("{}", failure.story.join("\n"));
+                failures.push(format!("{} (backups, seed {seed})", failure.what));
+            }
+            Err(failure) => failures.push(format!("{} (backups, seed {seed})", failure.what)),
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    sum
+}
+
+/// `NETBELT_SEED` selects one seed, or the first of `NETBELT_SEEDS`.
+#[test]
+#[ignore = "slow"]
+fn every_seed_keeps_the_runs_of_a_backup() {
+    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("the variable is a number"));
+    let first = number("NETBELT_SEED");
+    let count = number("NETBELT_SEEDS").unwrap_or(if first.is_some() { 1 } else { 2000 });
+    let first = first.unwrap_or(0);
+    let sum = run_backups(first..first + count);
+    println!("{count} seeds: {sum:?}");
+    let least = count / 10;
+    assert!(
+        sum.busy_runs >= least && sum.cut_batches >= least && sum.expired_runs >= least,
+        "too little happens: {sum:?}"
     );
 }

@@ -1,0 +1,48 @@
+//! Nights in which a source is backed up. The user works between and during the runs, and runs are killed, or lose power or their disk.
+//!
+//! - After each fault, before and after the recovery, every kept run restores what it had when it was recorded (`archive`).
+//! - A run that reports success keeps its `promises`.
+//! - A quiet run succeeds, and makes the head and the plain copy equal to the source.
+//! - The limits spare the previous run and the last success, and `--keep 0s` empties the store.
+
+mod archive;
+mod dice;
+mod events;
+mod nights;
+mod promises;
+mod snapshot;
+mod user;
+
+use netbelt_sim::scenario::catch_panic;
+
+use nights::Nights;
+
+/// What the nights of a seed have done.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Figures {
+    /// The runs that succeeded although their source changed.
+    pub busy_runs: u64,
+    /// The faults that left a batch unfinished.
+    pub cut_batches: u64,
+    pub expired_runs: u64,
+    pub disk_calls: u64,
+}
+
+netbelt_sim::add_by_field!(Figures: busy_runs, cut_batches, expired_runs, disk_calls);
+
+/// A property that does not hold.
+#[derive(Debug)]
+pub struct Failure {
+    pub what: String,
+    /// The user's actions, the faults and the results of the runs.
+    pub story: Vec<String>,
+}
+
+/// Simulates the nights of one seed.
+///
+/// # Errors
+/// Returns the first violation.
+pub fn run(seed: u64) -> Result<Figures, Failure> {
+    let mut nights = Nights::new(seed);
+    catch_panic(|| nights.run_and_check()).map_err(|what| Failure { what, story: nights.into_story() })
+}
