@@ -4,25 +4,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use crate::backup::catalog::{Body, Entry, Head, Packs, Root, Trees};
+use super::listings::Listings;
+use crate::backup::catalog::{Body, Entry, Head, Root};
 use crate::backup::tasks::lock;
 use crate::folder::store::{CHUNKS, FILES, content_in, directories, item_path};
 use crate::folder::{BackupDisk, Manifest, Store, WHOLE, hash};
-use crate::merge::{ChunkId, ContentId, ListingId, RelPath};
+use crate::merge::{ChunkId, ContentId, RelPath};
 
 /// A search gives up after this many changes of the head.
 const MAX_HEADS: usize = 100;
-/// A scan opens the packs again after at most this many unreadable listings.
-const MAX_REOPENINGS: usize = 10;
 
 /// Keeps the index of the newest head that a search has seen.
 pub(super) struct Locator {
+    pub(super) listings: Arc<Listings>,
     index: Mutex<Arc<Index>>,
 }
 
 impl Locator {
-    pub(super) fn new(head: Head) -> Self {
-        Self { index: Mutex::new(Arc::new(Index::new(head))) }
+    pub(super) fn new(head: Head, listings: Listings) -> Self {
+        let listings = Arc::new(listings);
+        Self { index: Mutex::new(Arc::new(Index::new(head, Arc::clone(&listings)))), listings }
     }
 
     pub(super) fn root(&self) -> Root {
@@ -44,7 +45,7 @@ impl Locator {
                 Ok(Some(head)) if head.serial != index.head.serial => {
                     let mut current = lock(&self.index);
                     if current.head.serial != head.serial {
-                        *current = Arc::new(Index::new(head));
+                        *current = Arc::new(Index::new(head, Arc::clone(&self.listings)));
                     }
                 }
                 // During a batch, a file may have moved to a place that the attempt had passed.
@@ -59,18 +60,19 @@ impl Locator {
 /// The places of all contents and chunks under one head. They are only candidates: ids are shortened, and files can be damaged.
 pub(super) struct Index {
     head: Head,
+    listings: Arc<Listings>,
     files: OnceLock<Files>,
     stored: OnceLock<Stored>,
     chunks: OnceLock<Chunks>,
 }
 
 impl Index {
-    const fn new(head: Head) -> Self {
-        Self { head, files: OnceLock::new(), stored: OnceLock::new(), chunks: OnceLock::new() }
+    const fn new(head: Head, listings: Arc<Listings>) -> Self {
+        Self { head, listings, files: OnceLock::new(), stored: OnceLock::new(), chunks: OnceLock::new() }
     }
 
     fn files(&self, disk: &impl BackupDisk) -> &Files {
-        self.files.get_or_init(|| Files::scan(disk, &self.head))
+        self.files.get_or_init(|| Files::scan(disk, &self.head, &self.listings))
     }
 
     fn stored(&self, disk: &impl BackupDisk) -> &Stored {
@@ -139,19 +141,19 @@ struct Row {
 
 impl Files {
     /// Leaves out the listings that cannot be read, so that they hide no other file.
-    fn scan(disk: &impl BackupDisk, head: &Head) -> Self {
+    fn scan(disk: &impl BackupDisk, head: &Head, listings: &Listings) -> Self {
         let mut files = Self::default();
-        let mut listings = Listings { disk, packs: Packs::open(disk).unwrap_or_default(), reopenings: 0 };
+        let read = |id| listings.read(disk, |trees| trees.listing(id)).unwrap_or_default();
         let mut seen = BTreeSet::new();
         for root in [head.root].into_iter().chain(head.next.as_ref().map(|next| next.root)) {
-            let top = listings.read(root.0).first().and_then(Entry::listing);
+            let top = read(root.0).first().and_then(Entry::listing);
             let mut open = Vec::from_iter(top.map(|listing| (RelPath::root(), listing)));
             while let Some((directory, listing)) = open.pop() {
                 // Both trees share most of their directories.
                 if head.next.is_some() && !seen.insert((directory.clone(), listing)) {
                     continue;
                 }
-                let entries = listings.read(listing);
+                let entries = read(listing);
                 for entry in &entries {
                     if let Some(listing) = entry.listing()
                         && let Ok(path) = directory.join(&entry.name)
@@ -190,29 +192,6 @@ impl Files {
             let name = &self.names[row.name_start..][..row.name_len.into()];
             self.directories[row.directory as usize].join(name).ok()
         })
-    }
-}
-
-/// Reads listings while another process may merge the packs.
-struct Listings<'a, D> {
-    disk: &'a D,
-    packs: Packs,
-    reopenings: usize,
-}
-
-impl<D: BackupDisk> Listings<'_, D> {
-    /// Returns no entries if the listing cannot be read.
-    fn read(&mut self, id: ListingId) -> Vec<Entry> {
-        if let Ok(entries) = (Trees { disk: self.disk, packs: &self.packs }).listing(id) {
-            return entries;
-        }
-        self.reopenings += 1;
-        if self.reopenings <= MAX_REOPENINGS
-            && let Ok(packs) = Packs::open(self.disk)
-        {
-            self.packs = packs;
-        }
-        Trees { disk: self.disk, packs: &self.packs }.listing(id).unwrap_or_default()
     }
 }
 

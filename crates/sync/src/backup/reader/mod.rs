@@ -2,15 +2,22 @@
 //!
 //! `search` reads one content, and tries its likely places first. `index` knows all other places.
 
+mod erased;
 mod index;
+mod listings;
+mod renames;
 mod search;
 
 use std::io;
+use std::sync::Arc;
 
+pub(crate) use erased::Erased;
 use index::Locator;
+use listings::Listings;
+pub(crate) use renames::former_path;
 use search::Search;
 
-use super::catalog::{Head, Packs, Records, Trees};
+use super::catalog::{Ending, Head, Packs, Records, Report, Root, Trees};
 use crate::folder::BackupDisk;
 use crate::merge::{ContentId, RelPath, WallTime};
 
@@ -18,7 +25,7 @@ pub(crate) struct Reader<D> {
     pub(crate) disk: D,
     pub(crate) head: Head,
     pub(crate) records: Records,
-    packs: Packs,
+    packs: Arc<Packs>,
     locator: Locator,
 }
 
@@ -31,13 +38,37 @@ impl<D: BackupDisk> Reader<D> {
             Ok(None) => head_of_last_run(&records).ok_or_else(|| io::Error::other("its catalog has no head"))?,
             Err(error) => head_of_last_run(&records).ok_or(error)?,
         };
-        let packs = Packs::open(&disk)?;
-        let locator = Locator::new(head.clone());
+        let packs = Arc::new(Packs::open(&disk)?);
+        let locator = Locator::new(head.clone(), Listings::new(Arc::clone(&packs)));
         Ok(Self { disk, head, records, packs, locator })
     }
 
-    pub(crate) const fn trees(&self) -> Trees<'_, D> {
+    pub(crate) fn trees(&self) -> Trees<'_, D> {
         Trees { disk: &self.disk, packs: &self.packs }
+    }
+
+    /// Runs `work` on the trees. It runs again after a failure, because another process may have merged the packs.
+    pub(crate) fn with_trees<T>(&self, work: impl FnMut(&Trees<'_, D>) -> io::Result<T>) -> io::Result<T> {
+        self.locator.listings.read(&self.disk, work)
+    }
+
+    pub(crate) fn erased(&self, run: u64) -> Erased {
+        Erased::of_run(&self.records, run)
+    }
+
+    /// Returns the start of a run that is under way or was interrupted, unless it has a record.
+    pub(crate) fn unrecorded_run(&self) -> Option<&Report> {
+        // A kill can come between the record of a run and the next head.
+        let last = self.records.runs().next_back().filter(|(_, last)| last.ending != Ending::Found);
+        let is_recorded = |start: &Report| {
+            last.is_some_and(|(_, last)| last.report.time == start.time && last.root == self.newest_root())
+        };
+        self.head.running.as_ref().filter(|start| !is_recorded(start))
+    }
+
+    /// Returns the tree that the plain copy has once its batch is finished. All its contents have arrived.
+    pub(crate) fn newest_root(&self) -> Root {
+        self.head.next.as_ref().map_or(self.head.root, |next| next.root)
     }
 
     /// Passes a content to `take` in verified pieces of at most 4 MiB. `path` is where its run has it. Returns false if a piece is
@@ -76,7 +107,7 @@ impl<D: BackupDisk> Reader<D> {
     }
 
     fn search<'a>(&'a self, path: Option<&'a RelPath>, content: ContentId, size: u64) -> Search<'a, D> {
-        Search::new(self.trees(), &self.locator, path, content, size)
+        Search::new(&self.disk, &self.locator, path, content, size)
     }
 }
 

@@ -1,16 +1,18 @@
 //! Reads one content, from any of the places that can have it or its chunks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
+use std::sync::Mutex;
 
 use super::index::{Index, Locator, arriving_path, stored_manifest, stored_path};
-use crate::backup::catalog::Trees;
+use crate::backup::tasks::lock;
 use crate::folder::store::{CHUNKS, item_path};
 use crate::folder::{BackupDisk, Manifest, WHOLE, content_of, hash, is_absent};
 use crate::merge::{ChunkId, ContentId, RelPath};
 
 pub(super) struct Search<'a, D: BackupDisk> {
-    trees: Trees<'a, D>,
+    disk: &'a D,
     locator: &'a Locator,
     /// The path that the content has in its run.
     path: Option<&'a RelPath>,
@@ -37,13 +39,13 @@ struct Piece {
 
 impl<'a, D: BackupDisk> Search<'a, D> {
     pub(super) const fn new(
-        trees: Trees<'a, D>,
+        disk: &'a D,
         locator: &'a Locator,
         path: Option<&'a RelPath>,
         content: ContentId,
         size: u64,
     ) -> Self {
-        Self { trees, locator, path, content, size, whole: None, successor: None, buffer: Vec::new(), error: None }
+        Self { disk, locator, path, content, size, whole: None, successor: None, buffer: Vec::new(), error: None }
     }
 
     pub(super) fn read(mut self, take: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<bool> {
@@ -60,9 +62,8 @@ impl<'a, D: BackupDisk> Search<'a, D> {
         let Some(manifest) = self.manifest()? else { return self.give_up() };
         let mut previous = None;
         for (chunk, range) in manifest.ranges() {
-            let piece = Piece { id: content_of(chunk), offset: range.start, len: (range.end - range.start) as usize };
             // A hole repeats one chunk, which the buffer still has.
-            if previous.replace(chunk) != Some(chunk) && !self.load_chunk(chunk, piece)? {
+            if previous.replace(chunk) != Some(chunk) && !self.load_chunk(chunk, range)? {
                 return self.give_up();
             }
             take(&self.buffer)?;
@@ -70,8 +71,26 @@ impl<'a, D: BackupDisk> Search<'a, D> {
         Ok(true)
     }
 
+    /// Returns true if [`Self::read`] would. Reads only the chunks that are not known to be `intact`, and adds them.
+    pub(super) fn check(mut self, intact: &Mutex<BTreeSet<ChunkId>>) -> io::Result<bool> {
+        if self.size <= WHOLE {
+            return self.read(&mut |_| Ok(()));
+        }
+        let Some(manifest) = self.manifest()? else { return self.give_up() };
+        for (chunk, range) in manifest.ranges() {
+            if lock(intact).contains(&chunk) {
+                continue;
+            }
+            if !self.load_chunk(chunk, range)? {
+                return self.give_up();
+            }
+            lock(intact).insert(chunk);
+        }
+        Ok(true)
+    }
+
     pub(super) fn is_present(mut self) -> io::Result<bool> {
-        let disk = self.trees.disk;
+        let disk = self.disk;
         if self.size == 0 || self.exists(&stored_path(self.content, self.size)) {
             return Ok(true);
         }
@@ -84,7 +103,7 @@ impl<'a, D: BackupDisk> Search<'a, D> {
     }
 
     fn has_all_chunks(&mut self, index: &Index) -> bool {
-        let disk = self.trees.disk;
+        let disk = self.disk;
         let Some(Some(manifest)) = self.noting(stored_manifest(disk, self.content)) else { return false };
         manifest.chunks.iter().all(|(chunk, _)| {
             self.exists(&item_path(CHUNKS, content_of(*chunk)))
@@ -96,7 +115,7 @@ impl<'a, D: BackupDisk> Search<'a, D> {
     }
 
     fn exists(&mut self, path: &RelPath) -> bool {
-        self.noting(self.trees.disk.status(path)).is_some()
+        self.noting(self.disk.status(path)).is_some()
     }
 
     fn give_up(self) -> io::Result<bool> {
@@ -128,7 +147,7 @@ impl<'a, D: BackupDisk> Search<'a, D> {
         if self.load_from_whole_files(self.likely_files(), piece) {
             return Ok(true);
         }
-        let Self { locator, content, size, trees: Trees { disk, .. }, .. } = *self;
+        let Self { locator, content, size, disk, .. } = *self;
         let attempt =
             |index: &Index| self.load_from_whole_files(index.whole_files(disk, content, size), piece).then_some(());
         Ok(locator.search(disk, attempt)?.is_some())
@@ -136,7 +155,7 @@ impl<'a, D: BackupDisk> Search<'a, D> {
 
     /// A whole file provides a manifest that is missing or damaged.
     fn manifest(&mut self) -> io::Result<Option<Manifest>> {
-        let Self { locator, content, size, trees: Trees { disk, .. }, .. } = *self;
+        let Self { locator, content, size, disk, .. } = *self;
         if let Some(Some(manifest)) = self.noting(stored_manifest(disk, content))
             && manifest.size() == size
         {
@@ -153,14 +172,15 @@ impl<'a, D: BackupDisk> Search<'a, D> {
     }
 
     fn manifest_of_file(&mut self, path: &RelPath) -> Option<Manifest> {
-        let disk = self.trees.disk;
+        let disk = self.disk;
         if self.noting(disk.status(path))?.size != self.size {
             return None;
         }
         self.noting(hash(disk, path, self.size)).filter(|manifest| manifest.content() == self.content)
     }
 
-    fn load_chunk(&mut self, chunk: ChunkId, piece: Piece) -> io::Result<bool> {
+    fn load_chunk(&mut self, chunk: ChunkId, range: Range<u64>) -> io::Result<bool> {
+        let piece = Piece { id: content_of(chunk), offset: range.start, len: (range.end - range.start) as usize };
         if let Some(file) = self.whole.take() {
             let is_loaded = self.load(&file, piece);
             self.whole = Some(file);
@@ -174,7 +194,7 @@ impl<'a, D: BackupDisk> Search<'a, D> {
         {
             return Ok(true);
         }
-        let Self { locator, content, size, trees: Trees { disk, .. }, .. } = *self;
+        let Self { locator, content, size, disk, .. } = *self;
         let attempt = |index: &Index| {
             let is_loaded = self.load_from_whole_files(index.whole_files(disk, content, size), piece)
                 || self.load_from_holders(index, chunk, piece)
@@ -187,7 +207,7 @@ impl<'a, D: BackupDisk> Search<'a, D> {
 
     fn load_from_whole_files(&mut self, paths: impl Iterator<Item = RelPath>, piece: Piece) -> bool {
         for path in paths {
-            let Some((file, status)) = self.noting(self.trees.disk.open_with_status(&path)) else { continue };
+            let Some((file, status)) = self.noting(self.disk.open_with_status(&path)) else { continue };
             // A file that has only grown still has the piece.
             if status.size >= piece.offset + piece.len as u64 && self.load(&file, piece) {
                 self.whole = Some(file);
@@ -204,8 +224,10 @@ impl<'a, D: BackupDisk> Search<'a, D> {
     fn load_from_successor(&mut self, chunk: ChunkId, piece: Piece) -> bool {
         let Some(path) = self.path else { return false };
         let successor = self.successor.get_or_insert_with(|| {
-            let content = self.trees.find(self.locator.root(), path).ok().flatten().and_then(|entry| entry.content());
-            let manifest = content.and_then(|content| stored_manifest(self.trees.disk, content).ok().flatten());
+            let root = self.locator.root();
+            let entry = self.locator.listings.read(self.disk, |trees| trees.find(root, path));
+            let content = entry.ok().flatten().and_then(|entry| entry.content());
+            let manifest = content.and_then(|content| stored_manifest(self.disk, content).ok().flatten());
             manifest.unwrap_or_default().ranges().map(|(chunk, range)| (chunk, range.start)).collect()
         });
         let Some(&offset) = successor.get(&chunk) else { return false };
@@ -213,7 +235,7 @@ impl<'a, D: BackupDisk> Search<'a, D> {
     }
 
     fn load_from_holders(&mut self, index: &Index, chunk: ChunkId, piece: Piece) -> bool {
-        let disk = self.trees.disk;
+        let disk = self.disk;
         index.holders(disk, chunk).iter().any(|holder| {
             let piece = Piece { offset: holder.offset, ..piece };
             index.whole_files(disk, *holder.content, u64::MAX).any(|path| self.load_from(&path, piece))
@@ -221,13 +243,13 @@ impl<'a, D: BackupDisk> Search<'a, D> {
     }
 
     fn load_from(&mut self, path: &RelPath, piece: Piece) -> bool {
-        self.noting(self.trees.disk.open_with_status(path)).is_some_and(|(file, _)| self.load(&file, piece))
+        self.noting(self.disk.open_with_status(path)).is_some_and(|(file, _)| self.load(&file, piece))
     }
 
     /// Reads a piece into the buffer. Returns true if it is intact.
     fn load(&mut self, file: &D::File, piece: Piece) -> bool {
         self.buffer.resize(piece.len, 0);
-        let read = self.trees.disk.read_at(file, &mut self.buffer, piece.offset);
+        let read = self.disk.read_at(file, &mut self.buffer, piece.offset);
         self.noting(read) == Some(piece.len) && content_of(ChunkId(blake3::hash(&self.buffer).into())) == piece.id
     }
 }

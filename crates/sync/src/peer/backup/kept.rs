@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::runs::{self, Run, State};
+use crate::backup::catalog::{Ending, Line, Records};
 use crate::folder::{Contents, Disk, IgnoreRules};
 use crate::merge::{ContentId, Entry, History, RelPath, WallTime};
 use crate::peer::device_names::format_time;
@@ -11,7 +12,15 @@ use crate::peer::error::Error;
 use crate::peer::home::Home;
 use crate::sync::{Present, ROUNDING, expired_until};
 
-/// A version that a later event has replaced.
+/// The versions of the log that can be missing.
+#[derive(Clone, Copy)]
+enum Scope {
+    /// Those that a later event has replaced.
+    Replaced,
+    All,
+}
+
+/// A version in the log.
 struct Old {
     path: RelPath,
     time: WallTime,
@@ -22,7 +31,12 @@ struct Old {
 }
 
 /// Leaves out the versions that `forget` has removed.
-fn old_versions<'a>(history: &'a History, runs: &'a [Run], rules: &'a IgnoreRules) -> impl Iterator<Item = Old> + 'a {
+fn old_versions<'a>(
+    history: &'a History,
+    runs: &'a [Run],
+    rules: &'a IgnoreRules,
+    scope: Scope,
+) -> impl Iterator<Item = Old> + 'a {
     let mut replaced_at = BTreeMap::new();
     for (number, event) in history.events().enumerate() {
         for id in event.change.replaces {
@@ -41,7 +55,12 @@ fn old_versions<'a>(history: &'a History, runs: &'a [Run], rules: &'a IgnoreRule
     }
     let forgotten = history.forgotten();
     history.events().enumerate().filter_map(move |(number, event)| {
-        let (path, end) = (event.change.path, *replaced_at.get(&event.id)?);
+        let path = event.change.path;
+        let end = match (replaced_at.get(&event.id), scope) {
+            (Some(end), _) => *end,
+            (None, Scope::All) => usize::MAX,
+            (None, Scope::Replaced) => return None,
+        };
         let Entry::File { content, size, .. } = event.change.entry? else { return None };
         let logged = ends.range((number + 1, 0)..=(end, usize::MAX)).map(|(_, position)| *position);
         let arrived = logged.filter(|position| !behind.contains(&(path.clone(), *position)));
@@ -56,18 +75,50 @@ fn old_versions<'a>(history: &'a History, runs: &'a [Run], rules: &'a IgnoreRule
 
 /// Returns the runs of a backup, each with true if all its versions are still there.
 pub fn runs(home: &Home) -> Result<Vec<(Run, bool)>, Error> {
-    let (runs, history, disk) = (runs::all(home)?, home.read_log(false)?, home.disk()?);
+    let old = runs::old(home)?;
+    if !home.stores_trees()? {
+        let are_kept = check_old_runs(home, &old, Scope::Replaced)?;
+        return Ok(old.into_iter().zip(are_kept).collect());
+    }
+    let records = Records::read(&home.disk()?).map_err(home.read_error())?;
+    let mut thinned = BTreeSet::<u64>::new();
+    for (_, line) in records.lines() {
+        if let Line::Dropped { runs, .. } = line {
+            thinned.extend(runs);
+        }
+    }
+    let is_whole = |number| records.is_kept(number) && !thinned.contains(&number);
+    // The files that the conversion has found are the last versions of the old log.
+    let has_found_files = records.runs().any(|(number, run)| run.ending == Ending::Found && is_whole(number));
+    let are_kept = if runs::has_old_log(home) {
+        check_old_runs(home, &old, if has_found_files { Scope::Replaced } else { Scope::All })?
+    } else {
+        vec![false; old.len()]
+    };
+    let mut all: Vec<_> = old.into_iter().zip(are_kept).collect();
+    for (number, run) in records.runs().filter(|(_, run)| run.ending == Ending::Ended) {
+        all.push((Run::of_report(run.report.clone(), run.files, State::Tree(number)), is_whole(number)));
+    }
+    Ok(all)
+}
+
+/// Returns for each run of format 1 whether its versions are still there.
+fn check_old_runs(home: &Home, runs: &[Run], scope: Scope) -> Result<Vec<bool>, Error> {
+    let history = home.read_log(false)?;
+    let disk = home.disk()?;
     let contents = open(&disk, &history).map_err(home.read_error())?;
     let (rules, _) = IgnoreRules::read(&disk).unwrap_or_default();
     let mut are_kept: Vec<_> = runs.iter().map(|run| matches!(run.state, State::Stored { .. })).collect();
-    for old in old_versions(&history, &runs, &rules) {
+    for old in old_versions(&history, runs, &rules, scope) {
         if old.runs.iter().any(|run| are_kept[*run])
             && !contents.has(old.content, old.size).map_err(home.read_error())?
         {
-            old.runs.iter().for_each(|run| are_kept[*run] = false);
+            for run in old.runs {
+                are_kept[run] = false;
+            }
         }
     }
-    Ok(runs.into_iter().zip(are_kept).collect())
+    Ok(are_kept)
 }
 
 /// Reads the old versions as `restore` does. Returns those that are damaged, or are missing although no limit has removed them.
@@ -76,7 +127,7 @@ pub(in crate::peer) fn faults(
     history: &History,
     rules: &IgnoreRules,
 ) -> Result<Vec<(RelPath, String)>, Error> {
-    let (runs, disk) = (runs::all(home)?, home.disk()?);
+    let (runs, disk) = (runs::old(home)?, home.disk()?);
     let contents = open(&disk, history).map_err(home.read_error())?;
     let is_due = |run: &usize| !may_have_expired(&disk, &runs[*run]);
     let mut intact = BTreeSet::new();
@@ -92,7 +143,7 @@ pub(in crate::peer) fn faults(
         };
         Some((old.path, format!("its version of {} {what}", format_time(old.time))))
     };
-    Ok(old_versions(history, &runs, rules).filter_map(fault).collect())
+    Ok(old_versions(history, &runs, rules, Scope::Replaced).filter_map(fault).collect())
 }
 
 /// Returns false if no limit has removed a version of `run`.

@@ -22,6 +22,7 @@ pub(super) mod receiver;
 pub(super) mod recorder;
 pub(super) mod retrieval;
 pub mod runs;
+pub(super) mod timeline;
 pub(super) mod wire;
 
 pub use recorder::Gaps;

@@ -12,6 +12,7 @@
 
 pub mod agent;
 mod compression;
+mod contents;
 mod coverage;
 mod error;
 mod judgement;

@@ -1,4 +1,5 @@
-//! Finds the versions that `restore --with` asks for. A backup restores a run, and any other directory the head of its log.
+//! Finds the versions that `restore --with` asks for in a log. A backup of format 1 restores a run, and any other directory the head of
+//! its log.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -7,6 +8,7 @@ use super::restore::Selection;
 use crate::folder::FileSystem;
 use crate::merge::{Entry, History, Moment, RelPath, WallTime};
 use crate::peer::backup::kept;
+use crate::peer::backup::retrieval::BEFORE_LAST_CHANGE;
 use crate::peer::backup::runs::{self, Ledger, Run};
 use crate::peer::device_names::format_time;
 use crate::peer::error::Error;
@@ -70,6 +72,7 @@ pub(super) fn select(
 ) -> Result<Selected, Error> {
     match at.as_deref() {
         at if *reverted => reverted_files(home, history, path, at).map(Selected::of_log),
+        Some(BEFORE_LAST_CHANGE) => past_versions(history, path, None).map(Selected::of_log).map_err(Error::Rejected),
         Some(at) => at_moment(home, history, path, parse_moment(history, at).map_err(Error::Rejected)?),
         None => last_run(home, history, present, path).map_or_else(|| head(history, path), Ok),
     }
@@ -87,7 +90,7 @@ fn head(history: &History, path: &RelPath) -> Result<Selected, Error> {
 /// Returns `None` if the last recorded run lacks `path` or has expired, or if newer data came without a record.
 fn last_run(home: &Home, history: &History, present: &Present, path: &RelPath) -> Option<Selected> {
     // A restore must not depend on the record.
-    let Ledger { last, last_ended, .. } = Ledger::read(home).ok()?;
+    let Ledger { last, last_ended, .. } = Ledger::read_old(home).ok()?;
     let (is_continuous, run) = (last?.is_continuous, last_ended?);
     let (state, disk) = (run.stored()?, home.disk().ok()?);
     let contents = LazyCell::new(|| present.contents(&disk, &present.unindexed(&disk, history)));
@@ -154,7 +157,7 @@ fn at_moment(home: &Home, history: &History, path: &RelPath, moment: Moment) -> 
 }
 
 /// Returns the last version that a mirror has reverted at each path in `top`.
-fn reverted_files(
+pub(super) fn reverted_files(
     home: &Home,
     history: &History,
     top: &RelPath,
