@@ -4,20 +4,23 @@
 //! - `entry` describes one name, and `page` encodes the entries of a directory.
 //! - `packs` stores the pages. `tree` reads and compares whole trees.
 //! - `head` names the tree of the plain copy, and `records` those of the runs.
+//! - `reach` finds the pages and the contents that trees need, and `faults` the damaged packs.
 
 mod copies;
 pub(crate) mod encoding;
 mod entry;
+mod faults;
 mod head;
 mod packs;
 mod page;
+mod reach;
 mod records;
 mod tree;
 
 pub(crate) use copies::{DIRECTORIES, make_directories};
 pub(crate) use entry::{Body, Entry, Special};
 pub(crate) use head::{Head, Next};
-pub(crate) use packs::Packs;
+pub(crate) use packs::{Check, Packs};
 pub(crate) use page::{empty_listing, listing_id};
 pub(crate) use records::{Ending, Line, Record, Records, Report};
 pub(crate) use tree::{Root, Trees, pair_up};

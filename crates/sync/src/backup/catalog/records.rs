@@ -9,7 +9,7 @@ use super::copies;
 use super::tree::Root;
 use crate::backup::omissions::{Omissions, Vanished};
 use crate::folder::attributes::Id;
-use crate::folder::{FileSystem, is_absent};
+use crate::folder::{FileSystem, is_absent, is_full};
 use crate::merge::{ContentId, RelPath, WallTime};
 
 const FILE: &str = "runs.jsonl";
@@ -183,25 +183,53 @@ impl Records {
             .collect()
     }
 
+    /// Rewrites each copy that lacks a line.
+    pub(crate) fn repair(&mut self, disk: &impl FileSystem) -> io::Result<()> {
+        for (copy, path) in copies::paths(FILE).iter().enumerate() {
+            if self.gaps[copy] != Gap::None {
+                let text: Vec<u8> = self.lines().flat_map(|line| copies::seal(&line)).collect();
+                copies::replace(disk, path, &text)?;
+                self.gaps[copy] = Gap::None;
+            }
+        }
+        Ok(())
+    }
+
     /// Adds a line to both copies durably, and repairs a copy that lacks others. Returns its number.
     pub(crate) fn append(&mut self, disk: &impl FileSystem, line: Line) -> io::Result<u64> {
+        self.repair(disk)?;
         let number = self.lines.keys().next_back().map_or(1, |last| last + 1);
         let sealed = copies::seal(&(number, &line));
         // After a failure, either copy may have a part of the line.
-        let gaps = std::mem::replace(&mut self.gaps, [Gap::Tail; 2]);
-        for (path, gap) in copies::paths(FILE).iter().zip(gaps) {
-            if gap == Gap::None && !self.lines.is_empty() {
-                let file = disk.open_to_write(path)?;
-                disk.write_at(&file, &sealed, disk.stat_file(&file)?.size)?;
-                disk.sync(&file)?;
-            } else {
-                let mut text: Vec<u8> = self.lines().flat_map(|line| copies::seal(&line)).collect();
-                text.extend_from_slice(&sealed);
-                copies::replace(disk, path, &text)?;
-            }
+        self.gaps = [Gap::Tail; 2];
+        if self.lines.is_empty() {
+            copies::paths(FILE).iter().try_for_each(|path| copies::replace(disk, path, &sealed))?;
+        } else {
+            self.extend_copies(disk, &sealed)?;
         }
         self.gaps = [Gap::None; 2];
         self.insert(number, line);
         Ok(number)
+    }
+
+    fn extend_copies(&mut self, disk: &impl FileSystem, sealed: &[u8]) -> io::Result<()> {
+        let mut ends = Vec::new();
+        for path in copies::paths(FILE) {
+            let file = disk.open_to_write(&path)?;
+            ends.push((disk.stat_file(&file)?.size, file));
+        }
+        let written = ends.iter().try_for_each(|(end, file)| {
+            disk.write_at(file, sealed, *end)?;
+            disk.sync(file)
+        });
+        if written.as_ref().is_err_and(is_full) {
+            // A full disk has no room to rewrite the copies, so the next attempt must be able to append again.
+            for (gap, (end, file)) in self.gaps.iter_mut().zip(&ends).rev() {
+                if disk.set_len(file, *end).and_then(|()| disk.sync(file)).is_ok() {
+                    *gap = Gap::None;
+                }
+            }
+        }
+        written
     }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::backup::expiry::{Periods, Retention};
 use crate::folder::Inventory;
 use crate::merge::WallTime;
 use crate::peer::clock::{ago, wall_time};
@@ -22,11 +23,17 @@ pub(in crate::peer) const REMOVED_FOR_SPACE: &str = "of old versions were remove
 /// Minimum interval between two warnings of `sync-peer run` about the same limit.
 pub(in crate::peer) const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// The values of `--keep` and `--max-size`, as far as they are known.
+/// The values of `--keep`, `--max-size`, `--keep-weekly`, `--keep-monthly` and `--keep-yearly`, as far as they are known.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
     pub keep: Option<Duration>,
     pub max_size: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_weekly: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_monthly: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_yearly: Option<u32>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,11 +69,24 @@ impl Limits {
     }
 
     /// Like [`Self::in_force`], with the periods.
-    pub(in crate::peer) fn retention(self, home: &Home) -> Result<crate::backup::expiry::Retention, Error> {
-        Ok(crate::backup::expiry::Retention { keep: self.in_force(home)?, periods: Default::default() })
+    pub(in crate::peer) fn retention(self, home: &Home) -> Result<Retention, Error> {
+        Ok(Retention { keep: self.in_force(home)?, periods: self.periods(Self::stored(home)?) })
     }
 
-    /// Stores the options of a run. A limit of zero frees space once, and is not stored.
+    /// Returns the periods that apply with these options, to a backup with the `stored` limits.
+    pub(super) fn periods(self, stored: Self) -> Periods {
+        Periods {
+            weeks: self.keep_weekly.or(stored.keep_weekly).unwrap_or(0),
+            months: self.keep_monthly.or(stored.keep_monthly).unwrap_or(0),
+            years: self.keep_yearly.or(stored.keep_yearly).unwrap_or(0),
+        }
+    }
+
+    pub const fn has_periods(self) -> bool {
+        self.keep_weekly.is_some() || self.keep_monthly.is_some() || self.keep_yearly.is_some()
+    }
+
+    /// Stores the options of a run. An age or a size of zero frees space once, and is not stored. Zero periods are stored as none.
     pub(in crate::peer) fn store(self, home: &Home) -> Result<(), Error> {
         let before = read_json::<Stored>(&home.file(FILE))?;
         let Stored { limits, since } = before.unwrap_or(Stored { limits: Self::default(), since: wall_time() });
@@ -74,6 +94,9 @@ impl Limits {
         let limits = Self {
             keep: self.keep.filter(|age| !age.is_zero()).or(limits.keep).or(default),
             max_size: self.bytes().filter(|bytes| *bytes > 0).or(limits.max_size),
+            keep_weekly: self.keep_weekly.or(limits.keep_weekly).filter(|count| *count > 0),
+            keep_monthly: self.keep_monthly.or(limits.keep_monthly).filter(|count| *count > 0),
+            keep_yearly: self.keep_yearly.or(limits.keep_yearly).filter(|count| *count > 0),
         };
         let after = Stored { limits, since };
         if before == Some(after) { Ok(()) } else { write_json(&home.file(FILE), &after) }
@@ -133,7 +156,7 @@ mod tests {
     fn stored_size_is_the_default_unless_this_release_has_got_the_option() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::init(dir.path(), None, false).unwrap();
-        let limits = Limits { keep: Some(DEFAULT.age), max_size: Some(DEFAULT.bytes) };
+        let limits = Limits { keep: Some(DEFAULT.age), max_size: Some(DEFAULT.bytes), ..Limits::default() };
         write_json(&home.file(FILE), &Stored { limits, since: wall_time() }).unwrap();
         for (options, named) in
             [(Limits::default(), None), (limits, limits.max_size), (Limits::default(), limits.max_size)]
