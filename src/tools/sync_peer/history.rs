@@ -1,10 +1,11 @@
-//! The commands that show the history of a directory: `ls`, `diff`, `checkout`, `blame` and `why`.
+//! The commands that show the history of a directory: `log`, `ls`, `diff`, `checkout`, `blame` and `why`. A backup shares their output.
 
 use std::path::Path;
 
+use netbelt_sync::peer::changes::{Change, Difference, Item, Items, differences, items_in};
 use netbelt_sync::peer::device_names::{DeviceNames, format_time, short_id};
 use netbelt_sync::peer::home::Home;
-use netbelt_sync::peer::past::{self, Difference, Gap, Versions, size_of, tree_at};
+use netbelt_sync::peer::past::{self, Blame, Checkout, Gap, Versions, logged_path, tree_at};
 use netbelt_sync::peer::paths::{path_event, put_path};
 use netbelt_sync::peer::{Error, control, lines};
 use serde_json::{Value, json};
@@ -12,7 +13,7 @@ use serde_json::{Value, json};
 use super::path_args::find_peer;
 use crate::command::{Failure, Kind, Output, escape};
 use crate::folder::{FileSystem, IgnoreRules};
-use crate::merge::{Entry, EventId, RelPath, Rule, Tree, Why};
+use crate::merge::{Entry, EventId, RelPath, Rule, Why};
 use crate::tools::counted;
 use crate::tools::remedies::of_sync;
 
@@ -23,9 +24,55 @@ const fn reason(gap: Gap) -> &'static str {
         Gap::Unreachable => {
             "its content is not stored here, and the sync-peer process of this directory cannot be reached"
         }
+        Gap::Expired => "its content has expired in this backup, or is damaged",
+        Gap::Special => "it is a special file, which only sync-peer restore creates",
         Gap::TooLong => "it is longer than 4 MiB",
         Gap::NotText => "it is not a text file",
     }
+}
+
+/// Prints the changes at and below `path`.
+pub(super) fn log(path: &RelPath, home: &Home, output: &Output) -> Result<(), Failure> {
+    let history = home.read_log(false).map_err(of_sync)?;
+    let path = logged_path(&history, path);
+    print_log(path, past::changes(&history, path), home, output)
+}
+
+pub(super) fn print_log(
+    path: &RelPath,
+    changes: impl Iterator<Item = Change>,
+    home: &Home,
+    output: &Output,
+) -> Result<(), Failure> {
+    let device_names = DeviceNames::of(home).map_err(of_sync)?;
+    let mut changes = changes.peekable();
+    if changes.peek().is_none() && !path.is_root() {
+        return Err(of_sync(Error::UnknownPath(path.clone())));
+    }
+    let what = |change: &Change| match &change.item {
+        None => ("deleted", None),
+        Some(Item::Plain(Entry::File { size, .. })) => ("saved", Some(*size)),
+        Some(Item::Plain(Entry::Directory { .. })) => ("made", None),
+        Some(Item::Plain(Entry::Symlink { .. })) => ("linked", None),
+        Some(Item::Special(_)) => ("special", None),
+    };
+    let json = |change: &Change| {
+        let (what, size) = what(change);
+        let mut json = json!({
+            "event": "change", "id": change.id.to_string(), "time": change.time.to_string(), "device": change.device.to_string(),
+            "name": device_names.given_name(&change.device), "what": what,
+        });
+        put_path(&mut json, "path", &change.path);
+        json["bytes"] = size.into();
+        json
+    };
+    let text = |change: &Change| {
+        let (what, size) = what(change);
+        let size = size.map_or_else(String::new, |size| format!("  {}", counted(size, "byte")));
+        let author = device_names.name(&change.device);
+        format!("{}  {}  {author:<8}  {what:<7}  {}{size}", change.time, short_id(&change.id), change.path)
+    };
+    output.results(changes, json, text)
 }
 
 /// Lists the files as of `at`. With a `peer` that is not in sync, lists its last known files.
@@ -45,44 +92,57 @@ pub(super) async fn ls(
             format!("the files of peer {peer} are unknown, because it was never in sync and never changed a file");
         let tree = past::last_known_tree(home, device).map_err(of_sync)?.ok_or_else(|| Failure::new(Kind::No, why))?;
         tracing::info!("peer {peer} is offline or not in sync: these are its last known files");
-        return list(&tree, path, output);
+        return list(items_in(&tree, path), path, output);
     }
-    list(&tree_at(home, &home.read_log(false).map_err(of_sync)?, at).map_err(of_sync)?, path, output)
+    let tree = tree_at(home, &home.read_log(false).map_err(of_sync)?, at).map_err(of_sync)?;
+    list(items_in(&tree, path), path, output)
 }
 
-fn list(tree: &Tree, path: &RelPath, output: &Output) -> Result<(), Failure> {
-    let itself = tree.at(path).filter(|node| !node.entry.is_directory()).map(|node| (path, node));
-    if tree.at(path).is_none() && !path.is_root() {
+/// Prints the `items` that exist at and below `path`.
+pub(super) fn list(items: Items, path: &RelPath, output: &Output) -> Result<(), Failure> {
+    if items.is_empty() && !path.is_root() {
         let why = format!("'{path}' does not exist at this time: sync-peer log lists all changes");
         return Err(Failure::not_found(why));
     }
-    print_entries(itself.into_iter().chain(tree.below(path)).map(|(path, node)| (path, &node.entry)), output)
+    print_items(items.into_iter().filter(|(at, item)| !(at == path && item.is_directory())), output)
 }
 
 pub(super) fn print_entries<'a>(
     entries: impl Iterator<Item = (&'a RelPath, &'a Entry)>,
     output: &Output,
 ) -> Result<(), Failure> {
-    let facts = |entry: &Entry| match entry {
-        Entry::File { size, mode, mtime, .. } => ("file", Some(format!("{mode:03o}")), Some(*size), Some(*mtime), None),
-        Entry::Directory { mode } => ("directory", Some(format!("{mode:03o}")), None, None, None),
-        Entry::Symlink { target } => ("link", None, None, None, Some(String::from_utf8_lossy(target).into_owned())),
+    print_items(entries.map(|(path, entry)| (path.clone(), Item::Plain(entry.clone()))), output)
+}
+
+pub(super) fn print_items(items: impl Iterator<Item = (RelPath, Item)>, output: &Output) -> Result<(), Failure> {
+    let octal = |mode: &u32| Some(format!("{mode:03o}"));
+    let facts = |item: &Item| match item {
+        Item::Plain(Entry::File { size, mode, mtime, .. }) => ("file", octal(mode), Some(*size), Some(*mtime), None),
+        Item::Plain(Entry::Directory { mode }) => ("directory", octal(mode), None, None, None),
+        Item::Plain(Entry::Symlink { target }) => {
+            ("link", None, None, None, Some(String::from_utf8_lossy(target).into_owned()))
+        }
+        Item::Special(special) => (special.type_name(), octal(&special.mode), None, None, None),
     };
-    let json = |(path, entry): &(&RelPath, &Entry)| {
-        let (what, mode, size, time, target) = facts(entry);
+    let json = |(path, item): &(RelPath, Item)| {
+        let (what, mode, size, time, target) = facts(item);
         let time = time.map(|time| time.to_string());
         let rest = json!({ "type": what, "mode": mode, "bytes": size, "time": time, "target": target });
         path_event("entry", path, rest)
     };
-    let text = |(path, entry): &(&RelPath, &Entry)| {
-        let (_, mode, size, time, target) = facts(entry);
+    let text = |(path, item): &(RelPath, Item)| {
+        let (what, mode, size, time, target) = facts(item);
         let size = size.map_or_else(|| "-".to_owned(), |size| size.to_string());
-        let mark = if entry.is_directory() { "/" } else { "" };
+        let mark = match item {
+            Item::Plain(Entry::Directory { .. }) => "/".to_owned(),
+            Item::Special(_) => format!(" ({})", what.replace('_', " ")),
+            Item::Plain(Entry::File { .. } | Entry::Symlink { .. }) => String::new(),
+        };
         let target = target.as_deref().map_or_else(String::new, |target| format!(" -> {}", escape::harmless(target)));
         let (mode, time) = (mode.unwrap_or_else(|| "-".to_owned()), time.map_or_else(|| "-".to_owned(), format_time));
         format!("{mode:>3}  {size:>12}  {time:<20}  {path}{mark}{target}")
     };
-    output.results(entries, json, text)
+    output.results(items, json, text)
 }
 
 /// Prints the differences between two points in time.
@@ -94,18 +154,26 @@ pub(super) async fn diff(
     output: &Output,
 ) -> Result<(), Failure> {
     let history = home.read_log(false).map_err(of_sync)?;
-    let (old, new, disk) = (
-        tree_at(home, &history, Some(from)).map_err(of_sync)?,
-        tree_at(home, &history, to).map_err(of_sync)?,
-        home.disk().map_err(of_sync)?,
-    );
-    let is_short = |entry: &&Entry| patch && size_of(entry).is_some_and(|size| size <= past::MAX_TEXT_BYTES);
-    let all = old.iter().chain(new.iter()).filter(|(path, _)| old.at(path) != new.at(path));
-    let versions = Versions::fetch(home, &disk, &history, all.map(|(_, node)| &node.entry).filter(is_short))
-        .await
-        .map_err(of_sync)?;
-    for Difference { path, what, source, before, after } in past::differences(&old, &new) {
-        let bytes = |entry: Option<&Entry>| entry.and_then(size_of);
+    let state = |at| tree_at(home, &history, at).map(|tree| items_in(&tree, &RelPath::root())).map_err(of_sync);
+    let old = state(Some(from))?;
+    let new = state(to)?;
+    let disk = home.disk().map_err(of_sync)?;
+    let is_short = |item: &&Item| patch && item.size().is_some_and(|size| size <= past::MAX_TEXT_BYTES);
+    let changed = old.iter().chain(&new).filter(|(path, _)| old.get(path) != new.get(path));
+    let wanted = changed.map(|(_, item)| item).filter(is_short);
+    let versions = Versions::fetch(home, &disk, &history, wanted).await.map_err(of_sync)?;
+    print_diff(&old, &new, patch.then_some(&versions), output)
+}
+
+/// With `versions`, also prints the changed lines.
+pub(super) fn print_diff(
+    old: &Items,
+    new: &Items,
+    versions: Option<&Versions<'_>>,
+    output: &Output,
+) -> Result<(), Failure> {
+    for Difference { path, what, source, before, after } in differences(old, new) {
+        let bytes = |item: Option<&Item>| item.and_then(Item::size);
         let mut json = json!({ "event": "diff", "what": what });
         put_path(&mut json, "path", path);
         json["from"] = Value::Null;
@@ -119,8 +187,12 @@ pub(super) async fn diff(
                 _ => format!("{what:<7}  {path}{}", size(after)),
             }
         })?;
-        if patch && !output.is_json() && what != "touched" && source.is_none() {
-            let text = |entry: Option<&Entry>| entry.map_or(Ok(Ok(String::new())), |entry| versions.text(entry));
+        if let Some(versions) = versions
+            && !output.is_json()
+            && what != "touched"
+            && source.is_none()
+        {
+            let text = |item: Option<&Item>| item.map_or(Ok(Ok(String::new())), |item| versions.text(path, item));
             match (text(before).map_err(of_sync)?, text(after).map_err(of_sync)?) {
                 (Ok(before), Ok(after)) => {
                     let patch = lines::patch(&before, &after);
@@ -131,7 +203,7 @@ pub(super) async fn diff(
                     }
                     patch.lines().try_for_each(|line| output.line(&escape::harmless(line)))?;
                 }
-                _ if before.or(after).is_some_and(Entry::is_directory) => {}
+                _ if before.or(after).is_some_and(Item::is_directory) => {}
                 (Err(gap), _) | (_, Err(gap)) => output.line(&format!("  ({})", reason(gap)))?,
             }
         }
@@ -142,17 +214,33 @@ pub(super) async fn diff(
 /// Writes the files into the directory `out`. `at` selects an earlier state by time or event id. The default is the latest state.
 pub(super) async fn checkout(home: &Home, at: Option<&str>, out: &Path, output: &Output) -> Result<(), Failure> {
     let history = home.read_log(false).map_err(of_sync)?;
-    let tree = tree_at(home, &history, at).map_err(of_sync)?;
-    if tree.iter().next().is_none() {
+    let items = items_in(&tree_at(home, &history, at).map_err(of_sync)?, &RelPath::root());
+    let checkout = begin_checkout(home, &items, out)?;
+    let disk = home.disk().map_err(of_sync)?;
+    let versions = Versions::fetch(home, &disk, &history, items.values()).await.map_err(of_sync)?;
+    finish_checkout(&versions, &items, &checkout, output)
+}
+
+pub(super) fn begin_checkout(home: &Home, items: &Items, out: &Path) -> Result<Checkout, Failure> {
+    if items.is_empty() {
         return Err(Failure::not_found("the directory is empty at this time: sync-peer log lists all changes"));
     }
-    let (written, missing) = past::checkout(home, &history, &tree, out).await.map_err(of_sync)?;
+    Checkout::create(home, out).map_err(of_sync)
+}
+
+pub(super) fn finish_checkout(
+    versions: &Versions<'_>,
+    items: &Items,
+    out: &Checkout,
+    output: &Output,
+) -> Result<(), Failure> {
+    let (written, missing) = versions.checkout(items, out).map_err(of_sync)?;
     for (path, gap) in &missing {
         let why = reason(*gap);
         output.result(&path_event("skip", path, json!({ "why": why })), || format!("{path}: {why}"))?;
     }
     let json = json!({ "event": "checkout", "files": written.files, "bytes": written.bytes, "missing": missing.len() });
-    output.result(&json, || format!("{written} in {}", out.display()))?;
+    output.result(&json, || format!("{written} in {}", out.directory.display()))?;
     if missing.is_empty() {
         return Ok(());
     }
@@ -161,19 +249,32 @@ pub(super) async fn checkout(home: &Home, at: Option<&str>, out: &Path, output: 
 
 /// Prints each line of a file with the device and the time of the change that added it.
 pub(super) async fn blame(path: &RelPath, home: &Home, output: &Output) -> Result<(), Failure> {
-    let (history, device_names) = (home.read_log(false).map_err(of_sync)?, DeviceNames::of(home).map_err(of_sync)?);
+    let history = home.read_log(false).map_err(of_sync)?;
     if history.tree().at(path).is_some_and(|node| node.entry.is_directory()) {
-        return Err(Failure::usage(format!("'{path}' is a directory: sync-peer log lists the changes in it")));
+        return Err(blamed_directory(path));
     }
-    let past::Blame { text, versions, owners, cut } =
-        past::blame(home, &history, path).await.map_err(of_sync)?.map_err(|gap| {
-            let why = format!("cannot show the lines of '{path}', because {}", reason(gap));
-            Failure::new(Kind::No, why).remedy(": sync-peer log lists its changes")
-        })?;
+    print_blame(path, past::blame(home, &history, path).await.map_err(of_sync)?, home, output)
+}
+
+pub(super) fn blamed_directory(path: &RelPath) -> Failure {
+    Failure::usage(format!("'{path}' is a directory: sync-peer log lists the changes in it"))
+}
+
+pub(super) fn print_blame(
+    path: &RelPath,
+    blame: Result<Blame, Gap>,
+    home: &Home,
+    output: &Output,
+) -> Result<(), Failure> {
+    let device_names = DeviceNames::of(home).map_err(of_sync)?;
+    let Blame { text, versions, owners, cut } = blame.map_err(|gap| {
+        let why = format!("cannot show the lines of '{path}', because {}", reason(gap));
+        Failure::new(Kind::No, why).remedy(": sync-peer log lists its changes")
+    })?;
     let cut_at = cut.map(|(owner, _)| owner);
     for (number, (line, owner)) in (1..).zip(text.split_inclusive('\n').zip(&owners)) {
         let (event, line) = (&versions[*owner], line.trim_end_matches('\n'));
-        let device = &event.author.device;
+        let device = &event.device;
         let json = json!({
             "event": "line", "line": number, "id": event.id.to_string(), "time": event.time.to_string(),
             "device": device.to_string(), "name": device_names.given_name(device), "text": line, "or_before": cut_at == Some(*owner),
@@ -193,43 +294,74 @@ pub(super) async fn blame(path: &RelPath, home: &Home, output: &Output) -> Resul
     Ok(())
 }
 
+/// Prints the rule that ignores `path`, and returns false if none does. `is_directory` is `None` if the history lacks the path.
+pub(super) fn print_ignore_rule(
+    path: &RelPath,
+    is_directory: Option<bool>,
+    home: &Home,
+    output: &Output,
+) -> Result<bool, Failure> {
+    let disk = home.disk().map_err(of_sync)?;
+    let (rules, _) = IgnoreRules::read(&disk).map_err(home.read_error()).map_err(of_sync)?;
+    let is_on_disk = || disk.stat(path).is_ok_and(|stat| stat.kind == crate::folder::Kind::Directory);
+    let Some((pattern, file)) = rules.why(path, is_directory.unwrap_or_else(is_on_disk)) else { return Ok(false) };
+    let file = file.to_string_lossy();
+    let text = format!("{path} is ignored here by the rule '{}' in {}", pattern.escape_debug(), file.escape_debug());
+    output.result(&path_event("why", path, json!({ "rule": "ignored", "pattern": pattern, "file": file })), || text)?;
+    Ok(true)
+}
+
+fn describe_change(change: &Change, device_names: &DeviceNames) -> String {
+    let what = match &change.item {
+        None => "deleted it".to_owned(),
+        Some(Item::Plain(Entry::File { size, .. })) => format!("saved {size} bytes"),
+        Some(Item::Plain(Entry::Directory { .. })) => "created a directory".to_owned(),
+        Some(Item::Plain(Entry::Symlink { target })) => {
+            format!("created a link to {}", String::from_utf8_lossy(target))
+        }
+        Some(Item::Special(special)) => format!("created a {}", special.type_name().replace('_', " ")),
+    };
+    format!("{what}: {}", device_names.describe(&change.device, change.time, &change.id))
+}
+
+fn why_event(path: &RelPath, rule: &str, winner: Option<&EventId>, others: &[EventId]) -> Value {
+    let others: Vec<_> = others.iter().map(ToString::to_string).collect();
+    path_event("why", path, json!({ "rule": rule, "winner": winner.map(ToString::to_string), "others": others }))
+}
+
+/// Prints the last `changes` of a path without a conflict. Several peers can have made the same change.
+pub(super) fn print_agreed(
+    path: &RelPath,
+    exists: bool,
+    changes: &[Change],
+    home: &Home,
+    output: &Output,
+) -> Result<(), Failure> {
+    let device_names = DeviceNames::of(home).map_err(of_sync)?;
+    let mut text = format!("{path} {}:", if exists { "has no conflict; its last change was" } else { "was deleted" });
+    for change in changes {
+        text += &format!("\n  {}", describe_change(change, &device_names));
+    }
+    output.result(&why_event(path, "agreed", changes.first().map(|change| &change.id), &[]), || text)
+}
+
 /// Prints which rule selected the current version of `path`.
 pub(super) fn why(path: &RelPath, home: &Home, output: &Output) -> Result<(), Failure> {
-    let (history, device_names, disk) = (
-        home.read_log(false).map_err(of_sync)?,
-        DeviceNames::of(home).map_err(of_sync)?,
-        home.disk().map_err(of_sync)?,
-    );
-    let ((rules, _), tree) = (IgnoreRules::read(&disk).map_err(home.read_error()).map_err(of_sync)?, history.tree());
-    let is_on_disk = || disk.stat(path).is_ok_and(|stat| stat.kind == crate::folder::Kind::Directory);
-    let is_directory = tree.at(path).map_or_else(is_on_disk, |node| node.entry.is_directory());
-    if let Some((pattern, file)) = rules.why(path, is_directory) {
-        let file = file.to_string_lossy();
-        let text =
-            format!("{path} is ignored here by the rule '{}' in {}", pattern.escape_debug(), file.escape_debug());
-        return output
-            .result(&path_event("why", path, json!({ "rule": "ignored", "pattern": pattern, "file": file })), || text);
+    let history = home.read_log(false).map_err(of_sync)?;
+    let tree = history.tree();
+    if print_ignore_rule(path, tree.at(path).map(|node| node.entry.is_directory()), home, output)? {
+        return Ok(());
     }
-    let describe = |id: &EventId| {
-        let Some(event) = history.get(id) else { return String::new() };
-        let what = match &event.change.entry {
-            None => "deleted it".to_owned(),
-            Some(Entry::File { size, .. }) => format!("saved {size} bytes"),
-            Some(Entry::Directory { .. }) => "created a directory".to_owned(),
-            Some(Entry::Symlink { target }) => format!("created a link to {}", String::from_utf8_lossy(target)),
-        };
-        format!("{what}: {}", device_names.author_and_time(&event))
-    };
+    let device_names = DeviceNames::of(home).map_err(of_sync)?;
+    let change = |id: &EventId| history.get(id).map(Change::from);
+    let describe = |id: &EventId| change(id).map(|change| describe_change(&change, &device_names)).unwrap_or_default();
     let list = |ids: &[EventId]| ids.iter().map(|id| format!("\n  {}", describe(id))).collect::<String>();
-    let json = |rule: &str, winner: Option<&EventId>, others: &[EventId]| -> Value {
-        let others: Vec<_> = others.iter().map(ToString::to_string).collect();
-        path_event("why", path, json!({ "rule": rule, "winner": winner.map(ToString::to_string), "others": others }))
-    };
+    let json = |rule: &str, winner: Option<&EventId>, others: &[EventId]| why_event(path, rule, winner, others);
     let (json, text) = match tree.why(path) {
         Why::Unknown => return Err(of_sync(Error::UnknownPath(path.clone()))),
         Why::Agreed(events) => {
-            let is = if tree.at(path).is_some() { "has no conflict; its last change was" } else { "was deleted" };
-            (json("agreed", events.first(), &[]), format!("{path} {is}:{}", list(&events)))
+            let changes: Vec<_> = events.iter().filter_map(change).collect();
+            return print_agreed(path, tree.at(path).is_some(), &changes, home, output);
         }
         Why::Won { winner, rule, others } => {
             let (name, because) = match rule {

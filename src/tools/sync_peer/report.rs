@@ -1,12 +1,11 @@
-//! The commands `status`, `conflicts`, `log` and `verify`.
+//! The commands `status`, `conflicts` and `verify`.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use netbelt_sync::peer::backup::origin::Origin;
-use netbelt_sync::peer::device_names::{DeviceNames, short_id};
 use netbelt_sync::peer::home::Home;
-use netbelt_sync::peer::past::{history_bytes, logged_path, size_of};
+use netbelt_sync::peer::past::{history_bytes, size_of};
 use netbelt_sync::peer::paths::{path_and_reason, path_event, put_path};
 use netbelt_sync::peer::status::Amount;
 use netbelt_sync::peer::with::{Target, Verified};
@@ -17,7 +16,7 @@ use super::backups;
 use super::progress::Bar;
 use crate::command::{Failure, Kind, Output, escape};
 use crate::folder::IgnoreRules;
-use crate::merge::{Entry, Event, RelPath};
+use crate::merge::RelPath;
 use crate::sync;
 use crate::tools::counted;
 use crate::tools::remedies::of_sync;
@@ -144,39 +143,6 @@ pub(super) fn conflicts(home: &Home, output: &Output) -> Result<(), Failure> {
         output.result(&json, || format!("{copy}\t{of}"))?;
     }
     Ok(())
-}
-
-pub(super) fn log(path: &RelPath, home: &Home, output: &Output) -> Result<(), Failure> {
-    let (history, device_names) = (home.read_log(false).map_err(of_sync)?, DeviceNames::of(home).map_err(of_sync)?);
-    let path = logged_path(&history, path);
-    let is_wanted = |other: &RelPath| path.is_root() || other == path || other.is_below(path);
-    let mut events = history.events().filter(|event| is_wanted(&event.change.path)).peekable();
-    if events.peek().is_none() && !path.is_root() {
-        return Err(of_sync(Error::UnknownPath(path.clone())));
-    }
-    let what = |event: &Event| match &event.change.entry {
-        None => ("deleted", None),
-        Some(Entry::File { size, .. }) => ("saved", Some(*size)),
-        Some(Entry::Directory { .. }) => ("made", None),
-        Some(Entry::Symlink { .. }) => ("linked", None),
-    };
-    let json = |event: &Event| {
-        let (what, size) = what(event);
-        let mut json = json!({
-            "event": "change", "id": event.id.to_string(), "time": event.time.to_string(), "device": event.author.device.to_string(), "name": device_names.given_name(&event.author.device),
-            "what": what,
-        });
-        put_path(&mut json, "path", &event.change.path);
-        json["bytes"] = size.into();
-        json
-    };
-    let text = |event: &Event| {
-        let (what, size) = what(event);
-        let size = size.map_or_else(String::new, |size| format!("  {}", counted(size, "byte")));
-        let (event_id, author) = (short_id(&event.id), device_names.name(&event.author.device));
-        format!("{}  {event_id}  {author:<8}  {what:<7}  {}{size}", event.time, event.change.path)
-    };
-    output.results(events, json, text)
 }
 
 /// Ends a verification, because the directory cannot be read or a difference cannot be printed.

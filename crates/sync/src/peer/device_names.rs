@@ -31,7 +31,12 @@ impl DeviceNames {
 
     /// Formats the author, the time and the short id of an event.
     pub fn author_and_time(&self, event: &Event) -> String {
-        format!("{}, {} ({})", self.name(&event.author.device), format_time(event.time), short_id(&event.id))
+        self.describe(&event.author.device, event.time, &event.id)
+    }
+
+    /// Like [`Self::author_and_time`], also for the change of a backup's run.
+    pub fn describe(&self, device: &DeviceId, time: WallTime, id: &EventId) -> String {
+        format!("{}, {} ({})", self.name(device), format_time(time), short_id(id))
     }
 }
 

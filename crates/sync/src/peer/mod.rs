@@ -19,6 +19,7 @@ pub mod backup;
 pub mod beacon;
 mod boot;
 mod calendar;
+pub mod changes;
 mod clock;
 pub mod compare;
 pub mod connect;
