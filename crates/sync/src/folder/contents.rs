@@ -8,7 +8,7 @@ use super::chunk::WHOLE;
 use super::copies::{copied, copy_of};
 use super::file_system::{FileSystem, is_absent};
 use super::manifest::{Manifest, content_of};
-use super::store::{Store, hash};
+use super::store::{CHUNKS, FILES, Store, content_in, directories, hash, item_path};
 use crate::merge::{ChunkId, ContentId, Entry, RelPath};
 
 /// The most further files that are tried for a content.
@@ -17,28 +17,29 @@ const MAX_TWINS: usize = 3;
 /// An index of all file versions whose data is available in a synchronised directory.
 pub struct Contents<'a, F: FileSystem> {
     disk: &'a F,
+    /// It only reads manifests, because opening it would write.
     store: Store,
     files: BTreeMap<ContentId, RelPath>,
     /// Further files with the same content, in case the one in `files` is damaged.
     twins: BTreeMap<ContentId, Vec<RelPath>>,
-    /// Those of `files` that have a list of chunks.
+    /// The contents that have a list of chunks: those of `files`, and those that the store has as whole files.
     large: BTreeSet<ContentId>,
-    /// The path and offset of each chunk in the current files. Old versions are often rebuilt mostly from these chunks.
-    chunks: OnceCell<BTreeMap<ChunkId, (RelPath, u64)>>,
+    /// The files of `large` that have each chunk, with its offset. Old versions are often rebuilt mostly from these chunks.
+    chunks: OnceCell<BTreeMap<(ChunkId, ContentId), u64>>,
 }
 
 impl<'a, F: FileSystem> Contents<'a, F> {
-    /// Indexes the files in `tree` and their copies in `.sync/copies`, and opens the store of old versions.
+    /// Indexes the files in `tree`, their copies in `.sync/copies`, and the store of old versions. Writes nothing.
     pub fn new<'e>(disk: &'a F, tree: impl Iterator<Item = (&'e RelPath, &'e Entry)>) -> io::Result<Self> {
         let mut large = BTreeSet::new();
-        let file = |(path, entry): (&RelPath, &Entry)| {
-            let Entry::File { content, size, .. } = *entry else { return None };
-            large.extend((size > WHOLE).then_some(content));
-            Some((content, path.clone()))
-        };
-        let (mut files, mut twins) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
-        for (content, path) in tree.filter_map(file) {
-            if let Some(twin) = files.insert(content, path) {
+        let mut files = BTreeMap::new();
+        let mut twins = BTreeMap::<_, Vec<_>>::new();
+        for (path, entry) in tree {
+            let Entry::File { content, size, .. } = *entry else { continue };
+            if size > WHOLE {
+                large.insert(content);
+            }
+            if let Some(twin) = files.insert(content, path.clone()) {
                 let known = twins.entry(content).or_default();
                 known.extend((known.len() < MAX_TWINS).then_some(twin));
             }
@@ -49,23 +50,46 @@ impl<'a, F: FileSystem> Contents<'a, F> {
                 large.insert(content);
             }
         }
-        Ok(Self { disk, store: Store::open(disk)?, files, twins, large, chunks: OnceCell::new() })
+        for directory in directories(FILES) {
+            match disk.names(&directory) {
+                Err(error) if is_absent(&error) => {}
+                names => large.extend(names?.iter().filter_map(|name| content_in(name))),
+            }
+        }
+        Ok(Self { disk, store: Store::default(), files, twins, large, chunks: OnceCell::new() })
     }
 
-    fn paths(&self, content: ContentId) -> impl Iterator<Item = &RelPath> {
+    fn current_paths(&self, content: ContentId) -> impl Iterator<Item = &RelPath> {
         self.files.get(&content).into_iter().chain(self.twins.get(&content).into_iter().flatten())
+    }
+
+    /// Returns the places that may have the whole content. A run of a backup can move it into the store at any time.
+    fn paths(&self, content: ContentId) -> impl Iterator<Item = RelPath> {
+        self.current_paths(content).cloned().chain(stored_paths(content))
+    }
+
+    fn has_whole(&self, content: ContentId, size: u64) -> io::Result<bool> {
+        if self.current_paths(content).any(|path| matches!(self.disk.find(path), Ok(Some(stat)) if stat.size == size)) {
+            return Ok(true);
+        }
+        // A stored file of another size counts as damaged, and not as missing.
+        for path in stored_paths(content) {
+            if self.disk.find(&path)?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns true if all chunks of a file version exist locally. Does not verify their hashes.
     pub fn has(&self, content: ContentId, size: u64) -> io::Result<bool> {
-        let is_there = |path| matches!(self.disk.find(path), Ok(Some(stat)) if stat.size == size);
-        if size == 0 || self.paths(content).any(is_there) || self.store.has_content(self.disk, content)? {
+        if size == 0 || self.has_whole(content, size)? {
             return Ok(true);
         }
-        // The store of old versions may hold only some chunks of a large file. Look for the other chunks in the user's current files.
+        // The store of old versions may hold only some chunks of a large file. Look for the other chunks in other files.
         let Some(manifest) = self.store.manifest(self.disk, content)? else { return Ok(false) };
-        for (chunk, _) in &manifest.chunks {
-            if !self.chunk_locations()?.contains_key(chunk) && !self.store.has_chunk(self.disk, *chunk)? {
+        for (chunk, len) in manifest.chunks {
+            if self.holders(chunk)?.next().is_none() && !self.has_whole(content_of(chunk), len.into())? {
                 return Ok(false);
             }
         }
@@ -100,7 +124,8 @@ impl<'a, F: FileSystem> Contents<'a, F> {
         only.into_iter().chain(chunks.into_iter().map(move |(chunk, range)| {
             let len = (range.end - range.start) as usize;
             for path in self.paths(content) {
-                if let Some(bytes) = self.read(path, range.start, len)?.filter(|bytes| blake3::hash(bytes) == chunk.0) {
+                if let Some(bytes) = self.read(&path, range.start, len)?.filter(|bytes| blake3::hash(bytes) == chunk.0)
+                {
                     return Ok(Some(bytes));
                 }
             }
@@ -111,11 +136,11 @@ impl<'a, F: FileSystem> Contents<'a, F> {
     fn small_file(&self, content: ContentId, size: u64) -> io::Result<Option<Vec<u8>>> {
         let is_intact = |bytes: &Vec<u8>| content_of(ChunkId(blake3::hash(bytes).into())) == content;
         for path in self.paths(content) {
-            if let Some(bytes) = self.read(path, 0, size as usize)?.filter(is_intact) {
+            if let Some(bytes) = self.read(&path, 0, size as usize)?.filter(is_intact) {
                 return Ok(Some(bytes));
             }
         }
-        self.store.read_content(self.disk, content)
+        Ok(None)
     }
 
     /// Returns true if [`Self::copy`] would succeed. Reads only the chunks that are not known to be `intact`, and adds them.
@@ -145,32 +170,43 @@ impl<'a, F: FileSystem> Contents<'a, F> {
         Ok(is_here.then_some(bytes))
     }
 
-    /// A power failure can destroy the list of a current file, which the file itself then provides.
+    /// A power failure can destroy the list of a whole file, which the file itself then provides.
     fn manifest(&self, content: ContentId) -> io::Result<Option<Manifest>> {
-        let from_file = || {
-            let path = self.files.get(&content)?;
-            hash(self.disk, path, self.disk.stat(path).ok()?.size).ok().filter(|found| found.content() == content)
+        let from_file = |path: RelPath| {
+            hash(self.disk, &path, self.disk.stat(&path).ok()?.size).ok().filter(|found| found.content() == content)
         };
-        Ok(self.store.manifest(self.disk, content)?.or_else(from_file))
+        Ok(self.store.manifest(self.disk, content)?.or_else(|| self.paths(content).find_map(from_file)))
     }
 
+    /// An error counts only if no other file has the chunk.
     fn chunk(&self, chunk: ChunkId, len: usize) -> io::Result<Option<Vec<u8>>> {
-        let from_file =
-            self.chunk_locations()?.get(&chunk).map(|(path, at)| self.read(path, *at, len)).transpose()?.flatten();
-        match from_file.filter(|bytes| blake3::hash(bytes) == chunk.0) {
-            Some(bytes) => Ok(Some(bytes)),
-            None => self.store.read_chunk(self.disk, chunk),
+        let mut result = Ok(None);
+        for (holder, offset) in self.holders(chunk)?.chain([(content_of(chunk), 0)]) {
+            for path in self.paths(holder) {
+                match self.read(&path, offset, len) {
+                    Ok(Some(bytes)) if blake3::hash(&bytes) == chunk.0 => return Ok(Some(bytes)),
+                    Ok(_) => {}
+                    Err(error) => result = Err(error),
+                }
+            }
         }
+        result
     }
 
-    fn chunk_locations(&self) -> io::Result<&BTreeMap<ChunkId, (RelPath, u64)>> {
+    /// Returns the large files that have `chunk`, each with its offset.
+    fn holders(&self, chunk: ChunkId) -> io::Result<impl Iterator<Item = (ContentId, u64)>> {
+        let all = (chunk, ContentId([0; 32]))..=(chunk, ContentId([255; 32]));
+        Ok(self.chunk_locations()?.range(all).map(|((_, holder), offset)| (*holder, *offset)))
+    }
+
+    fn chunk_locations(&self) -> io::Result<&BTreeMap<(ChunkId, ContentId), u64>> {
         if let Some(places) = self.chunks.get() {
             return Ok(places);
         }
         let mut places = BTreeMap::new();
-        for (content, path) in self.large.iter().filter_map(|content| self.files.get_key_value(content)) {
+        for content in &self.large {
             let manifest = self.manifest(*content)?.unwrap_or_default();
-            places.extend(manifest.ranges().map(|(chunk, range)| (chunk, (path.clone(), range.start))));
+            places.extend(manifest.ranges().map(|(chunk, range)| ((chunk, *content), range.start)));
         }
         Ok(self.chunks.get_or_init(|| places))
     }
@@ -185,4 +221,8 @@ impl<'a, F: FileSystem> Contents<'a, F> {
         let read = self.disk.read_at(&file, &mut bytes, at)?;
         Ok((read == len).then_some(bytes))
     }
+}
+
+fn stored_paths(content: ContentId) -> impl Iterator<Item = RelPath> {
+    [CHUNKS, FILES].into_iter().map(move |kind| item_path(kind, content))
 }

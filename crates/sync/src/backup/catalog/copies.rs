@@ -27,7 +27,7 @@ pub(crate) fn make_directories(disk: &impl FileSystem) -> io::Result<()> {
     Ok(())
 }
 
-pub(super) fn read_whole(disk: &impl FileSystem, path: &RelPath) -> io::Result<Vec<u8>> {
+pub(crate) fn read_whole(disk: &impl FileSystem, path: &RelPath) -> io::Result<Vec<u8>> {
     let file = disk.open(path)?;
     let mut bytes = vec![0; usize::try_from(disk.stat_file(&file)?.size).map_err(io::Error::other)?];
     let len = disk.read_at(&file, &mut bytes, 0)?;
@@ -36,7 +36,7 @@ pub(super) fn read_whole(disk: &impl FileSystem, path: &RelPath) -> io::Result<V
 }
 
 /// Replaces a file atomically and durably.
-pub(super) fn replace(disk: &impl FileSystem, path: &RelPath, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn replace(disk: &impl FileSystem, path: &RelPath, bytes: &[u8]) -> io::Result<()> {
     let temporary = path.with_suffix(b".tmp");
     match disk.remove_file(&temporary) {
         Err(error) if is_absent(&error) => {}

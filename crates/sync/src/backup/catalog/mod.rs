@@ -17,7 +17,7 @@ mod reach;
 mod records;
 mod tree;
 
-pub(crate) use copies::{DIRECTORIES, make_directories};
+pub(crate) use copies::{DIRECTORIES, make_directories, read_whole, replace};
 pub(crate) use entry::{Body, Entry, Special};
 pub(crate) use head::{Head, Next};
 pub(crate) use packs::{Check, Packs};

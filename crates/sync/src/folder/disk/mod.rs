@@ -619,7 +619,7 @@ fn open_error(error: Errno) -> io::Error {
     if error == Errno::LOOP { Errno::NOTDIR } else { error }.into()
 }
 
-fn stat_of(status: Status) -> Stat {
+pub(crate) fn stat_of(status: Status) -> Stat {
     /// A flag in `Stat::device` that marks a mount point. No real device number has this bit set.
     const MOUNT_POINT_BIT: u64 = 1 << 63;
     let kind = match status.kind {

@@ -13,6 +13,7 @@
 
 pub(super) mod checkpoint;
 mod compact;
+pub(crate) mod erased;
 
 use std::io;
 
@@ -274,6 +275,7 @@ pub fn read_log<F: FileSystem>(disk: &F, is_strict: bool) -> Result<History, Log
     each_frame(disk, 1, |frame, text| add_whole(&packed_path(frame.file), text, is_strict, &mut replay))?;
     add(&path, &text, is_strict, replay)?;
     history.settle();
+    history.erased = erased::read(disk)?;
     Ok(history)
 }
 

@@ -1,9 +1,12 @@
 //! Finds the contents of a directory without an engine.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use crate::folder::{Contents, FileSystem, Stat, hash};
+use serde::Deserialize;
+
+use crate::backup::catalog::{self, Head, Packs, Trees, read_whole};
+use crate::folder::{Contents, FileSystem, Kind, Stat, hash, is_absent};
 use crate::merge::{Entry, History, RelPath};
 use crate::sync::index::peek::read_index;
 
@@ -12,21 +15,70 @@ pub(crate) const ROUNDING: i64 = 2_000_000_000;
 
 /// The versions that the files of a directory have.
 pub(crate) struct Present {
-    /// The files of the index, sorted by path.
+    /// The files of the index, or those of a converted backup's head. Sorted by path.
     indexed: Vec<(RelPath, Entry)>,
     /// The positions of the files that have changed since, and whose content another file has too.
     changed: BTreeSet<usize>,
+    /// The files that an unfinished batch of a converted backup has added.
+    arriving: Vec<(RelPath, Entry)>,
 }
 
 impl Present {
     /// Read this before the log, so that the whole index is not in memory beside it.
     pub(crate) fn read(disk: &impl FileSystem) -> io::Result<Self> {
+        if is_converted(disk)? { Self::of_head(disk) } else { Self::of_index(disk) }
+    }
+
+    fn of_head(disk: &impl FileSystem) -> io::Result<Self> {
+        // A pack is written before the head that needs it.
+        let head = Head::read(disk)?.ok_or_else(|| io::Error::other("its catalog has no head"))?;
+        let packs = Packs::open(disk)?;
+        let trees = Trees { disk, packs: &packs };
+        let top = trees.top(head.root)?;
+        let mut files = BTreeMap::new();
+        trees.walk(&RelPath::root(), &top, &mut |path, entry| {
+            if entry.content().is_some() {
+                files.extend(entry.synchronised().map(|entry| (path.clone(), entry)));
+            }
+            Ok(())
+        })?;
+
+        let mut arriving = Vec::new();
+        if let Some(next) = head.next {
+            let waiting = RelPath::private("new");
+            trees.diff(&RelPath::root(), Some(&top), Some(&trees.top(next.root)?), &mut |path, _, new| {
+                // The old file may have left its path. It is then in the store, or below the new name of its directory.
+                if files.get(path).is_some_and(|old| !may_have(disk, path, old)) {
+                    files.remove(path);
+                }
+                let Some(entry) = new.and_then(catalog::Entry::synchronised) else { return Ok(true) };
+                for place in [path.clone(), waiting.with_suffix(&[b"/", path.as_bytes()].concat())] {
+                    if may_have(disk, &place, &entry) {
+                        arriving.push((place, entry.clone()));
+                    }
+                }
+                Ok(true)
+            })?;
+        }
+
+        // The head lacks the ignored files. They stay in the plain copy, and an old run can have them.
+        for (path, known) in read_index(disk).unwrap_or_default() {
+            let entry = &known.on_disk().entry;
+            if !files.contains_key(&path) && may_have(disk, &path, entry) {
+                files.insert(path, entry.clone());
+            }
+        }
+        Ok(Self { indexed: files.into_iter().collect(), changed: BTreeSet::new(), arriving })
+    }
+
+    fn of_index(disk: &impl FileSystem) -> io::Result<Self> {
         let index = read_index(disk)?;
         let mut contents: Vec<_> =
             index.values().filter_map(|it| Some(it.on_disk().entry.content()?.prefix())).collect();
         contents.sort_unstable();
         let shared: BTreeSet<_> = contents.windows(2).filter(|pair| pair[0] == pair[1]).map(|pair| pair[0]).collect();
-        let mut present = Self { indexed: Vec::with_capacity(contents.len()), changed: BTreeSet::new() };
+        let indexed = Vec::with_capacity(contents.len());
+        let mut present = Self { indexed, changed: BTreeSet::new(), arriving: Vec::new() };
         for (path, known) in index {
             let Some(content) = known.on_disk().entry.content() else { continue };
             if shared.contains(&content.prefix()) && !disk.stat(&path).is_ok_and(|stat| known.has_attributes(&stat)) {
@@ -73,8 +125,26 @@ impl Present {
     ) -> io::Result<Contents<'a, F>> {
         let unchanged = (0..self.indexed.len()).filter(|at| !self.changed.contains(at));
         let indexed = self.changed.iter().copied().chain(unchanged).map(|at| &self.indexed[at]);
-        Contents::new(disk, indexed.chain(unindexed).map(|(path, entry)| (path, entry)))
+        Contents::new(disk, indexed.chain(unindexed).chain(&self.arriving).map(|(path, entry)| (path, entry)))
     }
+}
+
+/// A conversion that was killed leaves a catalog too, so only the format decides.
+fn is_converted(disk: &impl FileSystem) -> io::Result<bool> {
+    #[derive(Deserialize)]
+    struct Folder {
+        format: u32,
+    }
+    match read_whole(disk, &RelPath::private("folder.json")) {
+        Err(error) if is_absent(&error) => Ok(false),
+        text => Ok(serde_json::from_slice::<Folder>(&text?)?.format > 1),
+    }
+}
+
+/// Returns true if `entry` is a file, and a file of its size is at `path`.
+fn may_have(disk: &impl FileSystem, path: &RelPath, entry: &Entry) -> bool {
+    let Entry::File { size, .. } = *entry else { return false };
+    disk.stat(path).is_ok_and(|stat| stat.kind == Kind::File && stat.size == size)
 }
 
 fn read(disk: &impl FileSystem, path: &RelPath) -> Option<Entry> {

@@ -53,8 +53,9 @@ fn needing_lists(home: &Home, all: &[Run]) -> Result<Vec<Run>, Error> {
     Ok(all[first..].to_vec())
 }
 
-fn remove_expired(home: &Home) -> Result<(), Error> {
-    let all = runs::all(home)?;
+/// Removes the lists that only expired runs have.
+pub(in crate::peer) fn remove_expired(home: &Home) -> Result<(), Error> {
+    let all = runs::old(home)?;
     let lists = |runs: &[Run]| BTreeSet::from_iter(runs.iter().filter_map(|run| run.attributes));
     for id in lists(&all).difference(&lists(&needing_lists(home, &all)?)) {
         let _ = fs::remove_file(file(home, *id)); // an earlier run may have removed it
@@ -64,7 +65,10 @@ fn remove_expired(home: &Home) -> Result<(), Error> {
 
 /// Describes each list that is missing or damaged.
 pub(in crate::peer) fn faults(home: &Home) -> Result<Vec<String>, Error> {
-    let runs = needing_lists(home, &runs::all(home)?)?;
+    if !runs::has_old_log(home) {
+        return Ok(Vec::new());
+    }
+    let runs = needing_lists(home, &runs::old(home)?)?;
     let times = BTreeMap::from_iter(runs.iter().filter_map(|run| Some((run.attributes?, run.time))));
     let fault = |(id, time)| {
         Some(format!("the attributes of the run of {} cannot be read: {}", format_time(time), read(home, id).err()?))
@@ -81,7 +85,7 @@ pub(in crate::peer) fn select(
     run: Option<&Run>,
     versions: &[(RelPath, Entry)],
 ) -> Option<List> {
-    let all = LazyCell::new(|| runs::all(home).unwrap_or_default());
+    let all = LazyCell::new(|| runs::old(home).unwrap_or_default());
     let Some(last) = run.or_else(|| all.last()) else {
         // No run has ended. Earlier releases pin no such line.
         return pinned(home).ok()?.iter().any(|line| line == IgnoreRules::BACKUP).then(List::default);

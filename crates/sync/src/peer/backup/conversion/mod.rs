@@ -1,26 +1,21 @@
 //! Turns a backup of format 1, or a peer without other peers, into a backup of trees.
+//!
+//! Only the present state is converted, and no content is copied. The old log stays until the last old version has expired, and the old
+//! reader serves the old runs from it. Until the format is written, the directory is still a backup of format 1, so a further attempt
+//! starts afresh.
+//!
+//! - `first` reads the present state. `items` lists the old versions, and `room` removes some if the disk is full.
+//! - `old_runs` expires the old versions after the conversion, and `forget` erases paths from them.
 
-use crate::backup::target::FirstTree;
-use crate::peer::error::Error;
-use crate::peer::home::Home;
+mod first;
+mod forget;
+mod items;
+mod old_log;
+mod old_runs;
+mod room;
+mod steps;
 
-/// Reads the present state of a directory of format 1. Writes nothing, and reads no file that its index knows.
-pub(in crate::peer) fn first_tree(_home: &Home, _pinned: &[String]) -> Result<FirstTree, Error> {
-    todo!() // STUB
-}
-
-/// Makes `home` a backup of `source` in format 2. The caller has the lock. This also serves a `.sync` that has only just been created.
-pub(in crate::peer) fn convert(home: &Home, tree: &mut FirstTree, source: String) -> Result<(), Error> {
-    tree.establish(&home.disk()?).map_err(home.read_error())?; // STUB
-    home.set_stores_trees(source)
-}
-
-/// Expires the versions of the old format, forgets `paths` in them, and deletes the old log after the last one. Call this with the lock,
-/// before a run ends. Returns the warnings for the user.
-pub(in crate::peer) fn clean_old_runs(
-    _home: &Home,
-    _keep: crate::sync::Keep,
-    _paths: &[crate::merge::RelPath],
-) -> Result<Vec<String>, Error> {
-    Ok(Vec::new()) // STUB
-}
+pub(in crate::peer) use first::first_tree;
+pub(in crate::peer) use forget::pending_forgets;
+pub(in crate::peer) use old_runs::{clean_old_runs, preview_old_runs};
+pub(in crate::peer) use steps::convert;

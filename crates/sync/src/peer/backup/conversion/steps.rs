@@ -1,0 +1,168 @@
+//! The writes of a conversion, in their order.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+
+use super::{items, room};
+use crate::backup::catalog::Body;
+use crate::backup::target::FirstTree;
+use crate::folder::store::{CHUNKS, FILES, MANIFESTS, directories};
+use crate::folder::{COPIES, Disk, FileSystem, Kind, Store, WHOLE, copied, copy_of, hash, is_absent, is_full};
+use crate::merge::{ContentId, RelPath};
+use crate::peer::backup::runs::has_old_log;
+use crate::peer::calendar::Calendar;
+use crate::peer::clock::wall_time;
+use crate::peer::error::{Error, cannot};
+use crate::peer::home::Home;
+use crate::sync::{Clock, Flush, RUN_MARK};
+use netbelt_protocols::protocol::Time;
+
+/// A file of the first tree.
+struct File {
+    path: RelPath,
+    content: ContentId,
+    size: u64,
+}
+
+/// Makes `home` a backup of `source` in format 2. The caller has the lock. This also serves a `.sync` that has only just been created.
+pub(in crate::peer) fn convert(home: &Home, tree: &mut FirstTree, source: String) -> Result<(), Error> {
+    // A second conversion would replace the catalog.
+    if !home.stores_trees()? {
+        let disk = home.disk()?;
+        let failed = cannot("convert", &home.root);
+        let files = files_of(&disk, tree).map_err(&failed)?;
+        let present: BTreeSet<_> = files.iter().map(|file| file.content).collect();
+        let mut room = room::Room::new(home, &disk, &present)?;
+        loop {
+            match prepare(home, &disk, tree, &files, &present) {
+                Err(error) if is_full(&error) && room.make().map_err(&failed)? => {}
+                prepared => break prepared.map_err(&failed)?,
+            }
+        }
+    }
+    home.set_stores_trees(source)
+}
+
+/// Makes all durable that format 2 needs. An earlier release can still use the directory afterwards.
+fn prepare(
+    home: &Home,
+    disk: &Disk,
+    tree: &mut FirstTree,
+    files: &[File],
+    present: &BTreeSet<ContentId>,
+) -> io::Result<()> {
+    let is_old = has_old_log(home);
+    let mut copies = BTreeSet::new();
+    if is_old {
+        // This corrects the ages of the versions that were stored while the clock was behind.
+        Calendar::open(Disk::open(&home.root)?, Clock { now: Time::ZERO, wall: wall_time() });
+        let mut store = Store::open(disk)?;
+        copies = store_copies(disk, &mut store)?;
+        store_leftovers(home, disk, &mut store)?;
+        store.remove_all_twins(disk)?;
+    }
+    tree.establish(disk)?;
+    add_manifests(disk, files)?;
+    if is_old {
+        let mut list = items::list(home, disk, present)?;
+        // The copy of a current file is no old version, and must not displace one.
+        list.items.retain(|key, _| !(copies.contains(&key.content) && present.contains(&key.content)));
+        list.write(disk)?;
+    }
+    if is_old || !files.is_empty() {
+        flush(disk, files)?;
+    }
+    Ok(())
+}
+
+fn files_of(disk: &Disk, tree: &FirstTree) -> io::Result<Vec<File>> {
+    let trees = tree.trees(disk);
+    let mut files = Vec::new();
+    trees.walk(&RelPath::root(), &trees.top(tree.root())?, &mut |path, entry| {
+        if let Body::File { size, content } = entry.body {
+            files.push(File { path: path.clone(), content, size });
+        }
+        Ok(())
+    })?;
+    Ok(files)
+}
+
+/// Moves the files of `.sync/copies` into the store. Returns the contents that the store has lacked.
+fn store_copies(disk: &Disk, store: &mut Store) -> io::Result<BTreeSet<ContentId>> {
+    let mut added = BTreeSet::new();
+    for content in copied(disk)? {
+        let path = copy_of(content);
+        let stat = disk.stat(&path)?;
+        if store.whole_file(disk, content).is_none() {
+            added.insert(content);
+        }
+        store.keep(disk, &path, content, None, (stat.size, stat.mtime))?;
+    }
+    let _ = disk.remove_directory(&RelPath::private(COPIES)); // most backups have none
+    Ok(added)
+}
+
+/// Moves the versions that a kill has left in `.sync/tmp` into the store, and removes the unfinished downloads.
+fn store_leftovers(home: &Home, disk: &Disk, store: &mut Store) -> io::Result<()> {
+    let entries = match disk.list(&RelPath::private("tmp")) {
+        Err(error) if is_absent(&error) => Vec::new(),
+        entries => entries?,
+    };
+    for (name, stat) in entries {
+        let Ok(name) = str::from_utf8(&name) else { continue };
+        let inside = format!("tmp/{name}");
+        let path = RelPath::private(&inside);
+        match stat.kind {
+            // The mark shows the old reader that the log is ahead of the last run.
+            Kind::File if name.starts_with(RUN_MARK) => {}
+            Kind::File if name.starts_with('x') => {
+                let manifest = hash(disk, &path, stat.size)?;
+                store.put_manifest(disk, &manifest)?;
+                store.keep(disk, &path, manifest.content(), None, (stat.size, stat.mtime))?;
+            }
+            // A leftover that stays only takes space.
+            Kind::Directory => drop(fs::remove_dir_all(home.file(&inside))),
+            Kind::File | Kind::Symlink | Kind::Other(_) => drop(disk.remove_file(&path)),
+        }
+    }
+    Ok(())
+}
+
+/// Restores the manifests that a power failure has destroyed. The old versions find their chunks through them.
+fn add_manifests(disk: &Disk, files: &[File]) -> io::Result<()> {
+    let store = Store::default();
+    for File { path, content, size } in files {
+        if *size > WHOLE
+            && store.manifest(disk, *content)?.is_none()
+            // `verify` reports a file that is unreadable or damaged.
+            && let Ok(manifest) = hash(disk, path, *size)
+            && manifest.content() == *content
+        {
+            store.put_manifest(disk, &manifest)?;
+        }
+    }
+    Ok(())
+}
+
+/// Makes the store and the plain copy durable. A run that was cut has flushed neither.
+fn flush(disk: &Disk, files: &[File]) -> io::Result<()> {
+    if disk.can_sync_all(&RelPath::root()) && disk.sync_all().is_ok() {
+        return Ok(());
+    }
+    let mut paths: Vec<_> = files.iter().map(|file| file.path.clone()).collect();
+    for directory in [CHUNKS, FILES, MANIFESTS].into_iter().flat_map(directories) {
+        for name in disk.names(&directory)? {
+            paths.push(directory.with_suffix(&[b"/", &name[..]].concat()));
+        }
+    }
+    let device = disk.stat(&RelPath::root())?.device;
+    let mut flush = Flush::new(disk);
+    for path in &paths {
+        flush.add_entry(device, path)?;
+        flush.add_name(device, path)?;
+    }
+    // An old version keeps its owner, who may be root.
+    let failure = flush.finish()?.into_values().find(|error| error.kind() != io::ErrorKind::PermissionDenied);
+    failure.map_or(Ok(()), Err)
+}
