@@ -8,9 +8,14 @@ use std::io;
 
 use super::catalog::{Entry, Report};
 use crate::folder::Manifest;
-use crate::merge::{ChunkId, ListingId, RelPath};
+use crate::merge::{ChunkId, DeviceId, ListingId, RelPath};
 
 pub(crate) trait Destination: Sync {
+    /// Returns the id of the backup. It is known at the latest when `begin` has returned.
+    fn id(&self) -> Option<DeviceId> {
+        None
+    }
+
     /// Compares the plain copy with the head.
     fn survey(&self) -> io::Result<Survey>;
 

@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use crate::merge::RelPath;
+use crate::merge::{DeviceId, RelPath};
 use crate::sync::LogError;
 
 #[derive(Debug, thiserror::Error)]
@@ -30,6 +30,16 @@ pub enum Error {
     BadPeer { path: PathBuf, line: usize },
     #[error("another sync-peer process uses {0}: stop it first")]
     Locked(PathBuf),
+    #[error(
+        "{0} is a backup, which only its source can update. Restore from it, or copy it with rsync -aH between runs"
+    )]
+    Backup(PathBuf),
+    #[error("another sync-peer process uses {0}: stop it first. A backup cannot have its own sync-peer run")]
+    RunsInBackup(PathBuf),
+    #[error(
+        "{root} has another peer, and a backup can have none. Run sync-peer untrust {root} {peer} there, and copy the backup with rsync -aH between runs"
+    )]
+    SharedBackup { root: PathBuf, peer: DeviceId },
     #[error("{root}: {source}")]
     Log { root: PathBuf, folder: String, source: LogError },
     #[error("{0}: the synchronisation failed: see the log above")]

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::boot::{boot_mark, boot_time, is_this_boot};
 use super::error::{Error, cannot, no_randomness};
+use crate::backup::catalog::Head;
 use crate::folder::{Disk, IgnoreRules, is_absent, is_full, reserve};
 use crate::merge::{DeviceId, History};
 use crate::sync::{self, Access, Keep, Life, LogError, Past};
@@ -29,6 +30,8 @@ const FORMAT: u32 = 1;
 /// That of a backup whose runs are trees of listings.
 const FORMAT_OF_TREES: u32 = 2;
 const PEERS: &str = ".sync/peers.jsonl";
+/// A fresh container brings a new place or id in each run, but all of them must fit into one message.
+pub(super) const MAX_REMEMBERED: usize = 100;
 const LOCK_RETRIES: u32 = 200;
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 /// Interval between checks that the directory has not been moved or replaced.
@@ -155,6 +158,7 @@ impl Home {
             (None, true) => read_folder(root)?.folder,
             (None, false) => name().unwrap_or_else(|| "folder".to_owned()),
         };
+        let source = if is_ready { source_of_trees(root)? } else { None };
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&own).map_err(cannot("create", &own))?;
         let mut secret = [0; 32];
         getrandom::fill(&mut secret).map_err(no_randomness)?;
@@ -168,10 +172,10 @@ impl Home {
         };
         let at = fs::metadata(root).map_err(cannot("access", root))?;
         let (inode, device, key_time) = (at.ino(), at.dev(), modified(&own.join("key")));
-        let receive_only = is_ready && read_folder(root).is_ok_and(|before| before.receive_only);
+        let receive_only = source.is_some() || (is_ready && read_folder(root).is_ok_and(|before| before.receive_only));
         let incarnation = entropy()?;
         let folder = Folder {
-            format: FORMAT,
+            format: if source.is_some() { FORMAT_OF_TREES } else { FORMAT },
             folder,
             incarnation,
             inode,
@@ -179,7 +183,7 @@ impl Home {
             key_time,
             receive_only,
             limits: None,
-            source: None,
+            source,
         };
         write_folder(root, &folder)?;
         hide_from_git(root)?;
@@ -192,10 +196,11 @@ impl Home {
     /// Opens a directory that `init` has prepared.
     pub fn open(root: &Path) -> Result<Self, Error> {
         let folder = read_folder(root)?;
-        let path = root.join(".sync/key");
-        let text = fs::read_to_string(&path).map_err(cannot("read", &path))?;
-        let secret = hex::parse(text.as_bytes()).ok().and_then(|bytes| bytes.try_into().ok());
-        let secret = secret.ok_or_else(|| Error::DamagedKey { path, root: root.to_owned() })?;
+        let secret = match read_key(root) {
+            // A backup signs nothing, and needs its key only for a stable id. A restore must not depend on it.
+            Err(_) if folder.source.is_some() => blake3::hash(&folder.incarnation.to_le_bytes()).into(),
+            secret => secret?,
+        };
         Ok(Self {
             root: root.to_owned(),
             base: root.to_owned(),
@@ -265,7 +270,10 @@ impl Home {
     /// id (`incarnation`), which distinguishes it from the original.
     /// `receives_only` is `None` unless the command is `run` or `once`, whose options are recorded.
     pub(super) fn lock_for_engine(&self, receives_only: Option<bool>, keep: Keep) -> Result<(DirLock, Start), Error> {
+        // The first check gives the better error during a run. The second one covers a conversion that has just ended.
+        self.refuse_backup()?;
         let lock = lock(&self.base)?;
+        self.refuse_backup()?;
         hide_from_git(&self.base)?;
         let rules = self.base.join(".sync/ignore");
         if fs::read_to_string(&rules).is_ok_and(|text| text + ".DS_Store\n" == IgnoreRules::DEFAULTS) {
@@ -305,6 +313,15 @@ impl Home {
         Ok((DirLock { _lock: lock, root: self.base.clone(), boot }, start))
     }
 
+    /// Fails for a backup of any format. An engine would remove the versions of its runs.
+    pub(super) fn refuse_backup(&self) -> Result<(), Error> {
+        let folder = read_folder(&self.base)?;
+        if folder.source.is_some() || folder.format == FORMAT_OF_TREES {
+            return Err(Error::Backup(self.root.clone()));
+        }
+        Ok(())
+    }
+
     /// Returns true if the last `run` or `once` had `--receive-only`.
     pub fn is_mirror(&self) -> Result<bool, Error> {
         Ok(read_folder(&self.base)?.receive_only)
@@ -334,6 +351,9 @@ impl Home {
             return Ok(());
         }
         let _lock = lock(&self.base)?;
+        if self.stores_trees()? {
+            return Err(Error::Backup(self.root.clone()));
+        }
         write_folder(&self.base, &Folder { receive_only: source.is_some(), source, ..before })
     }
 
@@ -374,13 +394,22 @@ impl Home {
 
     pub fn peers(&self) -> Result<BTreeMap<DeviceId, Peer>, Error> {
         let path = self.base.join(PEERS);
+        // The peers of a backup only name its sources, and a restore must not depend on them.
+        let is_backup = || self.source().is_ok_and(|source| source.is_some());
         let text = match fs::read_to_string(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound || is_backup() => String::new(),
             text => text.map_err(cannot("read", &path))?,
         };
         let peer = |line| serde_json::from_str::<Peer>(line).ok().and_then(|peer| Some((peer.id.parse().ok()?, peer)));
-        let bad = |line| Error::BadPeer { path: path.clone(), line };
-        text.lines().zip(1..).map(|(line, number)| peer(line).ok_or_else(|| bad(number))).collect()
+        let mut peers = BTreeMap::new();
+        for (line, number) in text.lines().zip(1..) {
+            match peer(line) {
+                Some((id, peer)) => drop(peers.insert(id, peer)),
+                None if is_backup() => {}
+                None => return Err(Error::BadPeer { path, line: number }),
+            }
+        }
+        Ok(peers)
     }
 
     /// Trusts `device` if it is not trusted yet, and lets `change` edit its record.
@@ -388,6 +417,29 @@ impl Home {
         let mut peers = self.peers()?;
         change(peers.entry(device).or_insert_with(|| Peer { id: device.to_string(), ..Peer::default() }));
         self.set_peers(&peers)
+    }
+
+    /// Trusts `device`, and records its `MACHINE:PATH`. A known peer keeps its name and its rights, and without `is_backup` also its role.
+    pub(super) fn trust_at(
+        &self,
+        device: DeviceId,
+        name: &str,
+        place: &str,
+        is_backup: Option<bool>,
+    ) -> Result<(), Error> {
+        if let Some(peer) = self.peers()?.get(&device)
+            && peer.places.last().is_some_and(|last| last == place)
+            && is_backup != Some(!peer.backup)
+        {
+            return Ok(());
+        }
+        self.trust(device, |peer| {
+            peer.name.get_or_insert_with(|| name.to_owned());
+            peer.places.retain(|other| other != place);
+            peer.places.drain(..peer.places.len().saturating_sub(MAX_REMEMBERED));
+            peer.places.push(place.to_owned());
+            peer.backup = is_backup.unwrap_or(peer.backup);
+        })
     }
 
     pub fn set_peers(&self, peers: &BTreeMap<DeviceId, Peer>) -> Result<(), Error> {
@@ -425,6 +477,12 @@ impl DirLock {
             let _ = fs::remove_file(&self.boot);
         }
     }
+}
+
+/// Creates the directory if it is missing. It is as private as the other side, whose permissions are `mode`.
+pub(super) fn create_root(root: &Path, mode: Option<u32>) -> Result<(), Error> {
+    let created = fs::DirBuilder::new().mode(mode.unwrap_or(0o777) | 0o700).create(root);
+    created.or_else(|error| if root.exists() { Ok(()) } else { Err(cannot("create", root)(error)) })
 }
 
 /// Locks the directory against other processes until the returned file is dropped.
@@ -472,6 +530,26 @@ fn is_later(now: i64, before: i64) -> bool {
 fn outer(root: &Path) -> Option<PathBuf> {
     let root = root.canonicalize().ok()?;
     root.ancestors().skip(1).find(|outer| outer.join(".sync/folder.json").exists()).map(Path::to_path_buf)
+}
+
+fn read_key(root: &Path) -> Result<[u8; 32], Error> {
+    let path = root.join(".sync/key");
+    let text = fs::read_to_string(&path).map_err(cannot("read", &path))?;
+    let secret = hex::parse(text.as_bytes()).ok().and_then(|bytes| bytes.try_into().ok());
+    secret.ok_or_else(|| Error::DamagedKey { path, root: root.to_owned() })
+}
+
+/// Returns the source of a backup of format 2, which must keep that format. If `folder.json` is damaged, the catalog shows the format, and
+/// the source is unknown.
+fn source_of_trees(root: &Path) -> Result<Option<String>, Error> {
+    match read_folder(root) {
+        Ok(folder) => Ok((folder.format == FORMAT_OF_TREES).then(|| folder.source.unwrap_or_default())),
+        Err(newer @ Error::Format { .. }) => Err(newer),
+        Err(_) => {
+            let disk = Disk::open(root).map_err(cannot("open", root))?;
+            Ok((!matches!(Head::read(&disk), Ok(None))).then(String::new))
+        }
+    }
 }
 
 fn read_folder(root: &Path) -> Result<Folder, Error> {

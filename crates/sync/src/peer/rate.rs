@@ -30,6 +30,13 @@ impl RateLimiter {
         }
     }
 
+    /// Like [`Self::take`], but returns the time to wait.
+    pub(super) fn delay(&self, bytes: usize) -> Duration {
+        let Some(limit) = self.limit else { return Duration::ZERO };
+        let now = Instant::now();
+        self.reserve(now, bytes, limit) - now
+    }
+
     /// Reserves a time slot for transferring `bytes`, and returns the start of the slot. The slot follows all earlier reservations.
     fn reserve(&self, now: Instant, bytes: usize, limit: usize) -> Instant {
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);

@@ -22,7 +22,8 @@ pub(super) mod receiver;
 pub(super) mod recorder;
 pub(super) mod retrieval;
 pub mod runs;
+mod sources;
 pub(super) mod timeline;
-pub(super) mod wire;
+pub mod wire;
 
 pub use recorder::Gaps;

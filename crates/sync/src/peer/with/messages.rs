@@ -15,6 +15,7 @@ use crate::peer::always_true::AlwaysTrue;
 use crate::peer::backup::identity::Identity;
 use crate::peer::backup::limits::Limits;
 use crate::peer::backup::runs::Run;
+use crate::peer::backup::{receiver, wire};
 use crate::peer::compare::Direction;
 use crate::peer::engine::Config;
 use crate::peer::error::Error;
@@ -91,6 +92,18 @@ pub(super) enum Query {
     PeerAtRest { settings: Settings, id: String },
     /// Follows a `PeerAtRest` whose digest has matched. The agent dates the run, and `null` comes back.
     PeerUnchanged,
+    /// The rest of the connection belongs to a run of a backup, in the frames of [`wire`].
+    Deliver(Delivery),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Delivery {
+    /// The caller's [`wire::VERSION`].
+    pub(super) version: u32,
+    pub(super) order: receiver::Order,
+    pub(super) pace: wire::Pace,
+    /// The time to wait for the lock of the backup.
+    pub(super) patience: Duration,
 }
 
 /// This bit in the length of a content's piece means that its bytes are all zero, and do not follow.
@@ -130,7 +143,7 @@ pub struct Settings {
     keeps_copies: Option<bool>,
     pub(super) yes_delete: Option<usize>,
     pub(super) has_guard: bool,
-    compresses: bool,
+    pub(super) compresses: bool,
     pub(super) is_once: bool,
     /// The caller's direction.
     pub(super) direction: Direction,
