@@ -37,6 +37,21 @@ fn index_records_survive_compaction() {
 }
 
 #[test]
+fn pages_round_trip_and_name_safe_paths() {
+    replay("sync_page", netbelt_sync::backup::fuzzing::check_page);
+}
+
+#[test]
+fn packs_return_only_verified_pages() {
+    replay("sync_pack", netbelt_sync::backup::fuzzing::check_pack);
+}
+
+#[test]
+fn heads_and_records_of_runs_round_trip() {
+    replay("sync_records", netbelt_sync::backup::fuzzing::check_records);
+}
+
+#[test]
 fn beacons_are_recognised_only_if_genuine() {
     replay("beacon", discovery::beacon);
 }

@@ -10,11 +10,14 @@ mod copies;
 pub(crate) mod encoding;
 mod entry;
 mod faults;
+pub(super) mod fuzzing;
 mod head;
 mod packs;
 mod page;
 mod reach;
 mod records;
+#[cfg(test)]
+mod tests;
 mod tree;
 
 pub(crate) use copies::{DIRECTORIES, make_directories, read_whole, replace};

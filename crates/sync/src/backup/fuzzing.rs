@@ -1,0 +1,3 @@
+//! Gives the fuzzers access to the formats of a backup.
+
+pub use super::catalog::fuzzing::{check_pack, check_page, check_records};
