@@ -52,6 +52,11 @@ fn heads_and_records_of_runs_round_trip() {
 }
 
 #[test]
+fn messages_of_a_backup_round_trip() {
+    replay("sync_backup_message", netbelt_sync::peer::backup::wire::fuzzing::read_messages);
+}
+
+#[test]
 fn beacons_are_recognised_only_if_genuine() {
     replay("beacon", discovery::beacon);
 }
