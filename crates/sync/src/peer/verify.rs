@@ -1,17 +1,19 @@
-//! Checks that the files of a directory match its event log.
+//! Checks that the files of a directory match its event log, or the catalog of a backup.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::io;
 
 use super::backup::attributes::stored;
-use super::backup::kept;
 use super::backup::runs::{self, Ledger};
+use super::backup::{kept, verification};
 use super::error::Error;
 use super::home::Home;
 use super::past::size_of;
 use super::status::Amount;
-use crate::folder::{Disk, FileHasher, FileSystem, IgnoreRules, Kind as Is, Manifest, Stat, is_left_behind};
+use crate::backup::reader::Reader;
+use crate::backup::reader::check::Difference;
+use crate::folder::{Disk, FileHasher, FileSystem, IgnoreRules, Kind as Is, Manifest, Stat, is_absent, is_left_behind};
 use crate::merge::{Entry, PRIVATE, RelPath, Tree};
 use crate::sync::{Present, read_index};
 
@@ -21,6 +23,10 @@ const MISSING: &str = "it is missing";
 const UNRECEIVED: &str = "its last version has not arrived";
 const OTHER_TARGET: &str = "the link has another target";
 const OTHER_TYPE: &str = "it has another file type";
+const OTHER_SIZE: &str = "it has another size";
+const OTHER_CONTENT: &str = "it has another content";
+const FOREIGN: &str = "it is not in the log";
+const CUT: &str = "the last run was cut or is still running: sync-peer runs lists those that have ended";
 const DAMAGED: &str = "it has another content, though its size and time are as they were: it may be damaged";
 
 /// Compares the files in `tree` with the disk, without reading their contents. Returns the number and the total size of the files that are
@@ -47,6 +53,9 @@ pub fn verify<E: From<Error>>(
     mut differs: impl FnMut(&RelPath, &str) -> Result<(), E>,
     mut progress: impl FnMut(Amount),
 ) -> Result<(Amount, bool), E> {
+    if home.stores_trees()? {
+        return verify_trees(home, differs, progress);
+    }
     let (history, disk) = (home.read_log(true)?, home.disk()?);
     let (rules, _) = IgnoreRules::read(&disk).map_err(home.read_error())?;
     let present = home.source()?.map(|_| Present::read(&disk)).transpose().map_err(home.read_error())?;
@@ -55,7 +64,7 @@ pub fn verify<E: From<Error>>(
     let is_cut = runs::is_cut(home);
     let run = last.and_then(|run| run.stored()).filter(|run| run.is_latest(&history, is_cut));
     if run.is_some() && is_cut {
-        tracing::warn!("the last run was cut or is still running: sync-peer runs lists those that have ended");
+        tracing::warn!("{CUT}");
     }
     let index = LazyCell::new(|| read_index(&disk).unwrap_or_default());
     let needed = LazyCell::new(|| {
@@ -115,7 +124,7 @@ pub fn verify<E: From<Error>>(
             if !known.contains(&path) {
                 let awaits_removal = run.is_some() && index.contains_key(&path);
                 if *name != *b"lost+found" && !awaits_removal && !is_left_behind(&disk, &rules, &path, &stat) {
-                    differs(&path, "it is not in the log")?;
+                    differs(&path, FOREIGN)?;
                 }
             } else if stat.kind == Is::Directory {
                 open.push(path);
@@ -129,6 +138,53 @@ pub fn verify<E: From<Error>>(
     Ok((amount, is_damaged))
 }
 
+/// Like [`verify`], for a backup of trees.
+fn verify_trees<E: From<Error>>(
+    home: &Home,
+    mut differs: impl FnMut(&RelPath, &str) -> Result<(), E>,
+    progress: impl FnMut(Amount),
+) -> Result<(Amount, bool), E> {
+    let reader = Reader::open(home.disk()?).map_err(home.read_error())?;
+    if reader.unrecorded_run().is_some() {
+        tracing::warn!("{CUT}");
+    }
+    let (amount, findings) = verification::check(&reader, progress).map_err(home.read_error())?;
+    // Reading the rules takes a walk, and most backups have no foreign file.
+    let rules = LazyCell::new(|| IgnoreRules::read(&reader.disk).unwrap_or_default().0);
+    let mut is_damaged = false;
+    for (path, difference) in &findings.differences {
+        is_damaged |= matches!(difference, Difference::Damaged);
+        match difference {
+            Difference::Missing => differs(path, MISSING)?,
+            Difference::OtherType => differs(path, OTHER_TYPE)?,
+            Difference::OtherTarget => differs(path, OTHER_TARGET)?,
+            Difference::OtherSize => differs(path, OTHER_SIZE)?,
+            Difference::OtherContent => differs(path, OTHER_CONTENT)?,
+            Difference::Damaged => differs(path, DAMAGED)?,
+            Difference::Foreign if may_stay(&reader.disk, &rules, path) => {}
+            Difference::Foreign => differs(path, FOREIGN)?,
+            Difference::Unreadable(error) => differs(path, &format!("it cannot be read: {error}"))?,
+        }
+    }
+    for (path, what) in verification::faults_of_history(home, &findings) {
+        differs(&path, &what)?;
+    }
+    Ok((amount, is_damaged))
+}
+
+/// Returns true if a path that the head lacks is no fault in the plain copy.
+fn may_stay(disk: &Disk, rules: &IgnoreRules, path: &RelPath) -> bool {
+    match disk.stat(path) {
+        Ok(stat) => {
+            rules.is_ignored(path, stat.kind == Is::Directory)
+                || matches!(stat.kind, Is::Other(_))
+                || path.name() == b"lost+found"
+                || is_left_behind(disk, rules, path, &stat)
+        }
+        Err(error) => is_absent(&error) || rules.is_ignored(path, true),
+    }
+}
+
 /// Describes how the file at `path` differs from `entry`. Returns `None` if they match.
 fn difference(
     disk: &Disk,
@@ -140,7 +196,7 @@ fn difference(
     Ok(match (entry, stat.kind) {
         (Entry::Directory { .. }, Is::Directory) => None,
         (Entry::Symlink { target }, Is::Symlink) => (disk.read_link(path)? != *target).then_some(OTHER_TARGET),
-        (Entry::File { size, .. }, Is::File) if stat.size != *size => Some("it has another size"),
+        (Entry::File { size, .. }, Is::File) if stat.size != *size => Some(OTHER_SIZE),
         (Entry::File { content, size, mtime, .. }, Is::File) => {
             let (file, mut buffer) = (disk.open(path)?, vec![0; 1 << 20]);
             let mut hasher = FileHasher::new(*size, &Manifest::default());
@@ -151,7 +207,7 @@ fn difference(
                 on_read(read);
             }
             let is_same = hasher.finish().is_some_and(|manifest| manifest.content() == *content);
-            let what = if stat.mtime == *mtime { DAMAGED } else { "it has another content" };
+            let what = if stat.mtime == *mtime { DAMAGED } else { OTHER_CONTENT };
             (!is_same).then_some(what)
         }
         _ => Some(OTHER_TYPE),

@@ -25,8 +25,8 @@ impl Erased {
                     let path = hex::parse(path.as_bytes()).unwrap_or_default();
                     erased.forgotten_paths.push(RelPath::new(path).unwrap_or_default());
                 }
-                Line::Dropped { contents, runs: _ } => erased.dropped.extend(contents),
-                Line::Run(_) | Line::Expired(_) => {}
+                Line::Dropped { contents, runs } if runs.contains(&run) => erased.dropped.extend(contents),
+                Line::Dropped { .. } | Line::Run(_) | Line::Expired(_) => {}
             }
         }
         erased

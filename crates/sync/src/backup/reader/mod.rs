@@ -1,7 +1,9 @@
 //! Reads the runs of a backup. It needs no lock and writes nothing, so a run may be under way.
 //!
 //! `search` reads one content, and tries its likely places first. `index` knows all other places.
+//! `erased` and `renames` interpret the runs, and `check` reads everything.
 
+pub(crate) mod check;
 mod erased;
 mod index;
 mod listings;

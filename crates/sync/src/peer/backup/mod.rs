@@ -24,6 +24,7 @@ pub(super) mod retrieval;
 pub mod runs;
 mod sources;
 pub(super) mod timeline;
+pub(super) mod verification;
 pub mod wire;
 
 pub use recorder::Gaps;

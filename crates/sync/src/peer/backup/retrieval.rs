@@ -124,8 +124,10 @@ impl<'a> Query<'a> {
         let mut half_deleted = None;
         for run in self.kept() {
             let Some(found) = self.find(run, self.path)? else { continue };
+            let is_undescribed =
+                run.ending == Ending::Found || (found.entry.attributes.is_none() && found.entry.listing().is_none());
             // The old log has the owners of the files that no source has described since the conversion.
-            if self.timeline.has_old_log && found.entry.attributes.is_none() && run.ending == Ending::Found {
+            if self.timeline.has_old_log && is_undescribed {
                 continue;
             }
             // An interrupted run may have deleted only a part of a directory.
