@@ -9,6 +9,8 @@ mod index;
 mod listings;
 mod renames;
 mod search;
+#[cfg(test)]
+mod tests;
 
 use std::io;
 use std::sync::Arc;
