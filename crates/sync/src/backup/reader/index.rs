@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use super::listings::Listings;
-use crate::backup::catalog::{Body, Entry, Head, Root};
+use crate::backup::catalog::{Body, Entry, Head, Packs, Trees};
 use crate::backup::tasks::lock;
 use crate::folder::store::{CHUNKS, FILES, content_in, directories, item_path};
 use crate::folder::{BackupDisk, Manifest, Store, WHOLE, hash};
@@ -16,18 +15,12 @@ const MAX_HEADS: usize = 100;
 
 /// Keeps the index of the newest head that a search has seen.
 pub(super) struct Locator {
-    pub(super) listings: Arc<Listings>,
     index: Mutex<Arc<Index>>,
 }
 
 impl Locator {
-    pub(super) fn new(head: Head, listings: Listings) -> Self {
-        let listings = Arc::new(listings);
-        Self { index: Mutex::new(Arc::new(Index::new(head, Arc::clone(&listings)))), listings }
-    }
-
-    pub(super) fn root(&self) -> Root {
-        lock(&self.index).head.root
+    pub(super) fn new(head: Head) -> Self {
+        Self { index: Mutex::new(Arc::new(Index::new(head))) }
     }
 
     /// Repeats `attempt` until it finds something, or has failed while the head stayed the same.
@@ -45,7 +38,7 @@ impl Locator {
                 Ok(Some(head)) if head.serial != index.head.serial => {
                     let mut current = lock(&self.index);
                     if current.head.serial != head.serial {
-                        *current = Arc::new(Index::new(head, Arc::clone(&self.listings)));
+                        *current = Arc::new(Index::new(head));
                     }
                 }
                 // During a batch, a file may have moved to a place that the attempt had passed.
@@ -60,19 +53,18 @@ impl Locator {
 /// The places of all contents and chunks under one head. They are only candidates: ids are shortened, and files can be damaged.
 pub(super) struct Index {
     head: Head,
-    listings: Arc<Listings>,
     files: OnceLock<Files>,
     stored: OnceLock<Stored>,
     chunks: OnceLock<Chunks>,
 }
 
 impl Index {
-    const fn new(head: Head, listings: Arc<Listings>) -> Self {
-        Self { head, listings, files: OnceLock::new(), stored: OnceLock::new(), chunks: OnceLock::new() }
+    const fn new(head: Head) -> Self {
+        Self { head, files: OnceLock::new(), stored: OnceLock::new(), chunks: OnceLock::new() }
     }
 
     fn files(&self, disk: &impl BackupDisk) -> &Files {
-        self.files.get_or_init(|| Files::scan(disk, &self.head, &self.listings))
+        self.files.get_or_init(|| Files::scan(disk, &self.head))
     }
 
     fn stored(&self, disk: &impl BackupDisk) -> &Stored {
@@ -141,9 +133,11 @@ struct Row {
 
 impl Files {
     /// Leaves out the listings that cannot be read, so that they hide no other file.
-    fn scan(disk: &impl BackupDisk, head: &Head, listings: &Listings) -> Self {
+    fn scan(disk: &impl BackupDisk, head: &Head) -> Self {
         let mut files = Self::default();
-        let read = |id| listings.read(disk, |trees| trees.listing(id)).unwrap_or_default();
+        // The head can be newer than the packs of the reader.
+        let packs = Packs::open(disk).unwrap_or_default();
+        let read = |id| Trees { disk, packs: &packs }.listing(id).unwrap_or_default();
         let mut seen = BTreeSet::new();
         for root in [head.root].into_iter().chain(head.next.as_ref().map(|next| next.root)) {
             let top = read(root.0).first().and_then(Entry::listing);

@@ -6,18 +6,15 @@
 pub(crate) mod check;
 mod erased;
 mod index;
-mod listings;
 mod renames;
 mod search;
 #[cfg(test)]
 mod tests;
 
 use std::io;
-use std::sync::Arc;
 
 pub(crate) use erased::Erased;
 use index::Locator;
-use listings::Listings;
 pub(crate) use renames::former_path;
 use search::Search;
 
@@ -29,7 +26,7 @@ pub(crate) struct Reader<D> {
     pub(crate) disk: D,
     pub(crate) head: Head,
     pub(crate) records: Records,
-    packs: Arc<Packs>,
+    packs: Packs,
     locator: Locator,
 }
 
@@ -42,18 +39,17 @@ impl<D: BackupDisk> Reader<D> {
             Ok(None) => head_of_last_run(&records).ok_or_else(|| io::Error::other("its catalog has no head"))?,
             Err(error) => head_of_last_run(&records).ok_or(error)?,
         };
-        let packs = Arc::new(Packs::open(&disk)?);
-        let locator = Locator::new(head.clone(), Listings::new(Arc::clone(&packs)));
+        let packs = Packs::open(&disk)?;
+        let locator = Locator::new(head.clone());
         Ok(Self { disk, head, records, packs, locator })
     }
 
-    pub(crate) fn trees(&self) -> Trees<'_, D> {
+    pub(crate) const fn trees(&self) -> Trees<'_, D> {
         Trees { disk: &self.disk, packs: &self.packs }
     }
 
-    /// Runs `work` on the trees. It runs again after a failure, because another process may have merged the packs.
-    pub(crate) fn with_trees<T>(&self, work: impl FnMut(&Trees<'_, D>) -> io::Result<T>) -> io::Result<T> {
-        self.locator.listings.read(&self.disk, work)
+    pub(crate) fn with_trees<T>(&self, work: impl FnOnce(&Trees<'_, D>) -> io::Result<T>) -> io::Result<T> {
+        work(&self.trees())
     }
 
     pub(crate) fn erased(&self, run: u64) -> Erased {
@@ -111,7 +107,7 @@ impl<D: BackupDisk> Reader<D> {
     }
 
     fn search<'a>(&'a self, path: Option<&'a RelPath>, content: ContentId, size: u64) -> Search<'a, D> {
-        Search::new(&self.disk, &self.locator, path, content, size)
+        Search::new(self.trees(), self.head.root, &self.locator, path, content, size)
     }
 }
 

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Mutex;
 
 use super::index::{Index, Locator, arriving_path, stored_manifest, stored_path};
+use crate::backup::catalog::{Packs, Root, Trees};
 use crate::backup::tasks::lock;
 use crate::folder::store::{CHUNKS, item_path};
 use crate::folder::{BackupDisk, Manifest, WHOLE, content_of, hash, is_absent};
@@ -13,6 +14,9 @@ use crate::merge::{ChunkId, ContentId, RelPath};
 
 pub(super) struct Search<'a, D: BackupDisk> {
     disk: &'a D,
+    packs: &'a Packs,
+    /// That of the head.
+    root: Root,
     locator: &'a Locator,
     /// The path that the content has in its run.
     path: Option<&'a RelPath>,
@@ -39,13 +43,15 @@ struct Piece {
 
 impl<'a, D: BackupDisk> Search<'a, D> {
     pub(super) const fn new(
-        disk: &'a D,
+        Trees { disk, packs }: Trees<'a, D>,
+        root: Root,
         locator: &'a Locator,
         path: Option<&'a RelPath>,
         content: ContentId,
         size: u64,
     ) -> Self {
-        Self { disk, locator, path, content, size, whole: None, successor: None, buffer: Vec::new(), error: None }
+        let buffer = Vec::new();
+        Self { disk, packs, root, locator, path, content, size, whole: None, successor: None, buffer, error: None }
     }
 
     pub(super) fn read(mut self, take: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<bool> {
@@ -224,8 +230,7 @@ impl<'a, D: BackupDisk> Search<'a, D> {
     fn load_from_successor(&mut self, chunk: ChunkId, piece: Piece) -> bool {
         let Some(path) = self.path else { return false };
         let successor = self.successor.get_or_insert_with(|| {
-            let root = self.locator.root();
-            let entry = self.locator.listings.read(self.disk, |trees| trees.find(root, path));
+            let entry = Trees { disk: self.disk, packs: self.packs }.find(self.root, path);
             let content = entry.ok().flatten().and_then(|entry| entry.content());
             let manifest = content.and_then(|content| stored_manifest(self.disk, content).ok().flatten());
             manifest.unwrap_or_default().ranges().map(|(chunk, range)| (chunk, range.start)).collect()

@@ -72,8 +72,8 @@ struct Found<'a> {
 }
 
 impl<'a> Query<'a> {
-    fn read<T>(&self, work: impl FnMut(&Trees<'_, Disk>) -> io::Result<T>) -> Result<T, Error> {
-        self.reader.with_trees(work).map_err(self.home.read_error())
+    fn read<T>(&self, work: impl FnOnce(&Trees<'_, Disk>) -> io::Result<T>) -> Result<T, Error> {
+        work(&self.reader.trees()).map_err(self.home.read_error())
     }
 
     /// A forgotten file counts as missing.

@@ -140,10 +140,10 @@ fn check_replaced(reader: &Reader<Disk>, top: &RelPath, replaced: &[(ContentId, 
         }
         Ok(())
     };
-    let _ = reader.with_trees(|trees| match trees.find(reader.head.root, top)? {
-        Some(entry) => trees.walk(top, &entry, &mut note),
-        None => Ok(()),
-    });
+    let trees = reader.trees();
+    if let Ok(Some(entry)) = trees.find(reader.head.root, top) {
+        let _ = trees.walk(top, &entry, &mut note); // the scan skips an unreadable listing
+    }
     let is_intact = |(content, size): &(_, _)| reader.is_intact(paths[content].as_ref(), *content, *size);
     replaced.iter().map(|version| is_intact(version).unwrap_or(false)).collect()
 }

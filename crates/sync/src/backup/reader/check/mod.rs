@@ -96,7 +96,7 @@ pub(crate) fn check<D: BackupDisk>(reader: &Reader<D>, done: &Done) -> io::Resul
         let unnamed = items.damaged.into_iter().filter(|item| !is_named(item.content));
         findings.items = unnamed.filter(|item| item.is_still_damaged(&now.disk)).map(|item| item.path).collect();
     }
-    findings.copies = damaged_copies(&now);
+    findings.copies = damaged_copies(&now)?;
     findings.differences.sort_by(|a, b| a.0.cmp(&b.0));
     findings.versions.sort_by(|a, b| (&a.path, a.time).cmp(&(&b.path, b.time)));
     findings.items.sort();
@@ -105,7 +105,7 @@ pub(crate) fn check<D: BackupDisk>(reader: &Reader<D>, done: &Done) -> io::Resul
 
 /// Returns true if the trees do not agree on what the plain copy has at `path`.
 fn has_changed<D: BackupDisk>(reader: &Reader<D>, roots: [Root; 4], path: &RelPath) -> bool {
-    let entries = roots.map(|root| reader.with_trees(|trees| trees.find(root, path)));
+    let entries = roots.map(|root| reader.trees().find(root, path));
     let is_directory = |entry: &Option<Entry>| entry.as_ref().is_some_and(|entry| entry.listing().is_some());
     // A tree is unreadable if its run has expired meanwhile.
     entries.windows(2).any(|pair| match pair {
@@ -114,9 +114,9 @@ fn has_changed<D: BackupDisk>(reader: &Reader<D>, roots: [Root; 4], path: &RelPa
     })
 }
 
-fn damaged_copies<D: BackupDisk>(reader: &Reader<D>) -> Vec<RelPath> {
+fn damaged_copies<D: BackupDisk>(reader: &Reader<D>) -> io::Result<Vec<RelPath>> {
     let mut copies = Head::faults(&reader.disk);
     copies.extend(reader.records.faults());
-    copies.extend(Packs::faults(&reader.disk));
-    copies
+    copies.extend(Packs::faults(&reader.disk)?);
+    Ok(copies)
 }

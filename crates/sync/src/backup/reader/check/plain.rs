@@ -36,7 +36,7 @@ struct Worker<'a, D> {
 }
 
 pub(super) fn compare<D: BackupDisk>(reader: &Reader<D>, done: &Done) -> io::Result<Vec<(RelPath, Difference)>> {
-    let top = match reader.with_trees(|trees| trees.top(reader.head.root)) {
+    let top = match reader.trees().top(reader.head.root) {
         Ok(top) => top,
         Err(error) => return Ok(vec![(RelPath::root(), Difference::Unreadable(error))]),
     };
@@ -57,7 +57,7 @@ pub(super) fn compare<D: BackupDisk>(reader: &Reader<D>, done: &Done) -> io::Res
 impl<D: BackupDisk> Worker<'_, D> {
     /// Finds the foreign names in a directory, and makes tasks of the head's entries.
     fn list(&mut self, disk: &D, directory: &RelPath, listing: ListingId, further: &mut Vec<Task>) {
-        let mut entries = match self.reader.with_trees(|trees| trees.listing(listing)) {
+        let mut entries = match self.reader.trees().listing(listing) {
             Ok(entries) => entries,
             Err(error) => return self.differences.push((directory.clone(), Difference::Unreadable(error))),
         };

@@ -86,9 +86,8 @@ fn add_versions<D: BackupDisk>(
         }
         Ok(true)
     };
-    reader.with_trees(|trees| {
-        trees.diff(&RelPath::root(), Some(&trees.top(state.root)?), Some(&trees.top(newer)?), &mut visit)
-    })
+    let trees = reader.trees();
+    trees.diff(&RelPath::root(), Some(&trees.top(state.root)?), Some(&trees.top(newer)?), &mut visit)
 }
 
 fn read<D: BackupDisk>(reader: &Reader<D>, version: &Version, chunks: &Mutex<BTreeSet<ChunkId>>) -> Option<Loss> {
