@@ -221,6 +221,7 @@ fn reduced_version_takes_its_chunks_from_any_successor() {
     assert!(backup.reader().is_present(manifest(&old).content(), old.len() as u64).unwrap());
     assert_eq!(backup.faults(), [""; 0]);
 
+    Store::default().put_manifest(&backup.disk, &manifest(&new)).unwrap();
     backup.damage(&stored(&new));
     assert_eq!(backup.faults(), ["old a Damaged", "old d/renamed Damaged"]);
 }
