@@ -11,6 +11,7 @@ use super::error::Error;
 use super::home::Home;
 use super::past::size_of;
 use super::status::Amount;
+use crate::backup::catalog::Ending;
 use crate::backup::reader::Reader;
 use crate::backup::reader::check::Difference;
 use crate::folder::{Disk, FileHasher, FileSystem, IgnoreRules, Kind as Is, Manifest, Stat, is_absent, is_left_behind};
@@ -145,7 +146,8 @@ fn verify_trees<E: From<Error>>(
     progress: impl FnMut(Amount),
 ) -> Result<(Amount, bool), E> {
     let reader = Reader::open(home.disk()?).map_err(home.read_error())?;
-    if reader.unrecorded_run().is_some() {
+    let last = reader.records.runs().next_back();
+    if reader.unrecorded_run().is_some() || last.is_some_and(|(_, run)| run.ending == Ending::Interrupted) {
         tracing::warn!("{CUT}");
     }
     let (amount, findings) = verification::check(&reader, progress).map_err(home.read_error())?;

@@ -13,7 +13,7 @@ mod tests;
 
 use std::io;
 
-pub(crate) use erased::Erased;
+use erased::{Erased, Erasures};
 use index::Locator;
 pub(crate) use renames::former_path;
 use search::Search;
@@ -27,6 +27,7 @@ pub(crate) struct Reader<D> {
     pub(crate) head: Head,
     pub(crate) records: Records,
     packs: Packs,
+    erasures: Erasures,
     locator: Locator,
 }
 
@@ -41,7 +42,8 @@ impl<D: BackupDisk> Reader<D> {
         };
         let packs = Packs::open(&disk)?;
         let locator = Locator::new(head.clone());
-        Ok(Self { disk, head, records, packs, locator })
+        let erasures = Erasures::of(&records);
+        Ok(Self { disk, head, records, packs, erasures, locator })
     }
 
     pub(crate) const fn trees(&self) -> Trees<'_, D> {
@@ -52,8 +54,8 @@ impl<D: BackupDisk> Reader<D> {
         work(&self.trees())
     }
 
-    pub(crate) fn erased(&self, run: u64) -> Erased {
-        Erased::of_run(&self.records, run)
+    pub(crate) const fn erased(&self, run: u64) -> Erased<'_> {
+        self.erasures.of_run(run)
     }
 
     /// Returns the start of a run that is under way or was interrupted, unless it has a record.

@@ -12,6 +12,7 @@ use super::{kept, runs};
 use crate::backup::catalog::Entry;
 use crate::backup::reader::Reader;
 use crate::backup::reader::check::{self, Done, Findings, Loss};
+use crate::folder::store::MANIFESTS;
 use crate::folder::{Disk, IgnoreRules};
 use crate::merge::RelPath;
 use crate::peer::device_names::format_time;
@@ -82,7 +83,9 @@ pub(in crate::peer) fn faults_of_history(home: &Home, findings: &Findings) -> Ve
         general.push(format!("the run of {} cannot be read: {error}", format_time(*time)));
     }
     for path in &findings.items {
-        general.push(format!("{path} is damaged"));
+        // A damaged manifest is of no use, and a whole file provides another. A damaged file may still have intact chunks.
+        let advice = if path.is_below(&RelPath::private(MANIFESTS)) { ": remove it" } else { "" };
+        general.push(format!("{path} is damaged{advice}"));
     }
     for path in &findings.copies {
         general.push(format!("{path} is damaged or missing: sync-peer gc repairs it from its copy"));
