@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::boot::{boot_mark, boot_time, is_this_boot};
 use super::error::{Error, cannot, no_randomness};
-use crate::backup::catalog::Head;
+use crate::backup::catalog::{DIRECTORIES, Ending, Head, Records};
 use crate::folder::{Disk, IgnoreRules, is_absent, is_full, reserve};
 use crate::merge::{DeviceId, History};
 use crate::sync::{self, Access, Keep, Life, LogError, Past};
@@ -48,7 +48,7 @@ pub struct Home {
 }
 
 /// The content of `.sync/folder.json`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Folder {
     format: u32,
     folder: String,
@@ -152,18 +152,17 @@ impl Home {
         if !is_ready && own.exists() && !is_unfinished(&own) {
             return Err(Error::Foreign(root.to_owned()));
         }
-        let name = || root.canonicalize().ok().and_then(|root| Some(root.file_name()?.to_string_lossy().into_owned()));
         let folder = match (folder, is_ready) {
             (Some(folder), _) => folder,
             (None, true) => read_folder(root)?.folder,
-            (None, false) => name().unwrap_or_else(|| "folder".to_owned()),
+            (None, false) => name_of(root),
         };
         let source = if is_ready { source_of_trees(root)? } else { None };
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&own).map_err(cannot("create", &own))?;
         let mut secret = [0; 32];
         getrandom::fill(&mut secret).map_err(no_randomness)?;
         let secret = twin.map_or(secret, |twin| twin.key.to_bytes());
-        write(&own.join("key"), format!("{}\n", hex::of(&secret)).as_bytes())?;
+        write_key(root, &secret)?;
         let home = Self {
             root: root.to_owned(),
             base: root.to_owned(),
@@ -315,8 +314,7 @@ impl Home {
 
     /// Fails for a backup of any format. An engine would remove the versions of its runs.
     pub(super) fn refuse_backup(&self) -> Result<(), Error> {
-        let folder = read_folder(&self.base)?;
-        if folder.source.is_some() || folder.format == FORMAT_OF_TREES {
+        if self.source()?.is_some() {
             return Err(Error::Backup(self.root.clone()));
         }
         Ok(())
@@ -340,8 +338,33 @@ impl Home {
     /// Makes the directory a backup of `source` that earlier releases refuse. The caller has the lock, and has made the catalog durable.
     pub(super) fn set_stores_trees(&self, source: String) -> Result<(), Error> {
         let before = read_folder(&self.base)?;
-        let after = Folder { format: FORMAT_OF_TREES, receive_only: true, source: Some(source), ..before.clone() };
-        if after == before { Ok(()) } else { write_folder(&self.base, &after) }
+        let after = Folder { format: FORMAT_OF_TREES, receive_only: true, source: Some(source), ..before };
+        if read_stored_folder(&self.base).is_ok_and(|stored| stored == after) {
+            return Ok(());
+        }
+        write_folder(&self.base, &after)
+    }
+
+    /// Returns the damage that a backup works without. Its next run repairs that.
+    pub(super) fn faults(&self) -> Vec<Error> {
+        let folder = read_stored_folder(&self.base).and_then(|stored| {
+            if stored == read_folder(&self.base)? {
+                return Ok(());
+            }
+            Err(cannot("read", &self.file("folder.json"))(io::Error::other("it does not describe this backup")))
+        });
+        [folder.err(), read_key(&self.base).err(), self.read_peers(|| false).err()].into_iter().flatten().collect()
+    }
+
+    /// Replaces the damaged key and peers of a backup by what stands in for them. The caller has the lock.
+    pub(super) fn repair(&self) -> Result<(), Error> {
+        if read_key(&self.base).is_err() {
+            write_key(&self.base, &self.key.to_bytes())?;
+        }
+        if self.read_peers(|| false).is_err() {
+            self.set_peers(&self.peers()?)?;
+        }
+        Ok(())
     }
 
     /// Makes the directory a backup of `source`, or ends that state. A running process would not follow, so this needs the lock.
@@ -393,11 +416,14 @@ impl Home {
     }
 
     pub fn peers(&self) -> Result<BTreeMap<DeviceId, Peer>, Error> {
-        let path = self.base.join(PEERS);
         // The peers of a backup only name its sources, and a restore must not depend on them.
-        let is_backup = || self.source().is_ok_and(|source| source.is_some());
+        self.read_peers(|| self.source().is_ok_and(|source| source.is_some()))
+    }
+
+    fn read_peers(&self, skips_damage: impl Fn() -> bool) -> Result<BTreeMap<DeviceId, Peer>, Error> {
+        let path = self.base.join(PEERS);
         let text = match fs::read_to_string(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound || is_backup() => String::new(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound || skips_damage() => String::new(),
             text => text.map_err(cannot("read", &path))?,
         };
         let peer = |line| serde_json::from_str::<Peer>(line).ok().and_then(|peer| Some((peer.id.parse().ok()?, peer)));
@@ -405,7 +431,7 @@ impl Home {
         for (line, number) in text.lines().zip(1..) {
             match peer(line) {
                 Some((id, peer)) => drop(peers.insert(id, peer)),
-                None if is_backup() => {}
+                None if skips_damage() => {}
                 None => return Err(Error::BadPeer { path, line: number }),
             }
         }
@@ -532,6 +558,10 @@ fn outer(root: &Path) -> Option<PathBuf> {
     root.ancestors().skip(1).find(|outer| outer.join(".sync/folder.json").exists()).map(Path::to_path_buf)
 }
 
+fn write_key(root: &Path, secret: &[u8; 32]) -> Result<(), Error> {
+    write(&root.join(".sync/key"), format!("{}\n", hex::of(secret)).as_bytes())
+}
+
 fn read_key(root: &Path) -> Result<[u8; 32], Error> {
     let path = root.join(".sync/key");
     let text = fs::read_to_string(&path).map_err(cannot("read", &path))?;
@@ -539,20 +569,53 @@ fn read_key(root: &Path) -> Result<[u8; 32], Error> {
     secret.ok_or_else(|| Error::DamagedKey { path, root: root.to_owned() })
 }
 
-/// Returns the source of a backup of format 2, which must keep that format. If `folder.json` is damaged, the catalog shows the format, and
-/// the source is unknown.
+/// Returns the source of a backup of format 2, which must keep that format.
 fn source_of_trees(root: &Path) -> Result<Option<String>, Error> {
     match read_folder(root) {
-        Ok(folder) => Ok((folder.format == FORMAT_OF_TREES).then(|| folder.source.unwrap_or_default())),
+        Ok(folder) if folder.format == FORMAT_OF_TREES => Ok(folder.source),
         Err(newer @ Error::Format { .. }) => Err(newer),
-        Err(_) => {
-            let disk = Disk::open(root).map_err(cannot("open", root))?;
-            Ok((!matches!(Head::read(&disk), Ok(None))).then(String::new))
-        }
+        Ok(_) | Err(_) => Ok(None),
     }
 }
 
+/// Like [`read_stored_folder`], but a catalog outranks the file. A restore must not depend on it, and the `init --new-id` of 0.8.0 resets
+/// its format. The source is then unknown, which an empty id stands for.
 fn read_folder(root: &Path) -> Result<Folder, Error> {
+    let folder = match read_stored_folder(root) {
+        Ok(folder) if folder.format == FORMAT_OF_TREES => folder,
+        // A conversion that was interrupted has left a catalog without runs.
+        Ok(folder) if disk_with_catalog(root).is_some_and(|disk| has_runs(&disk)) => folder,
+        Err(Error::Io { .. } | Error::Unprepared { .. }) if disk_with_catalog(root).is_some() => {
+            Folder { folder: name_of(root), ..Folder::default() }
+        }
+        other => return other,
+    };
+    Ok(Folder {
+        format: FORMAT_OF_TREES,
+        receive_only: true,
+        source: Some(folder.source.unwrap_or_default()),
+        ..folder
+    })
+}
+
+fn disk_with_catalog(root: &Path) -> Option<Disk> {
+    if !DIRECTORIES.iter().any(|name| root.join(".sync").join(name).exists()) {
+        return None;
+    }
+    Disk::open(root).ok().filter(|disk| matches!(Head::read(disk), Ok(Some(_))))
+}
+
+fn has_runs(disk: &Disk) -> bool {
+    !Records::read(disk).is_ok_and(|records| records.runs().all(|(_, run)| run.ending == Ending::Found))
+}
+
+/// Returns the default name of the folder.
+fn name_of(root: &Path) -> String {
+    let real = root.canonicalize().unwrap_or_default();
+    real.file_name().map_or_else(|| "folder".to_owned(), |name| name.to_string_lossy().into_owned())
+}
+
+fn read_stored_folder(root: &Path) -> Result<Folder, Error> {
     let path = root.join(".sync/folder.json");
     let text = fs::read(&path).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound if !root.exists() => Error::Missing(root.to_owned()),

@@ -16,7 +16,7 @@ use super::limits::{self, Limits};
 use super::runs::{Ledger, Run, State};
 use super::{conversion, privacy, sources};
 use crate::backup::Omissions;
-use crate::backup::catalog::{Ending, Entry, Records, Report, Root, empty_listing};
+use crate::backup::catalog::{Ending, Entry, Report, Root, empty_listing};
 use crate::backup::destination::{Destination, Lane, Move, Refusal, Survey};
 use crate::backup::expiry::{Periods, Retention};
 use crate::backup::target::{self, FirstTree, Target, Terms};
@@ -115,7 +115,7 @@ impl Receiver {
         if !self.order.is_dry {
             progress.lock = Some(self.wait_for_lock(&home)?);
         }
-        if !has_catalog(&home)? {
+        if !home.stores_trees()? {
             sources::check_alone(&home, self.source, &self.order.place)?;
         } else {
             if !self.order.is_dry {
@@ -288,15 +288,6 @@ impl Receiver {
         }
         Ok(Ledger::read(home)?.add(Run::of_report(report.clone(), 0, State::Partial)))
     }
-}
-
-/// Returns true for format 2. The `init --new-id` of 0.8.0 can reset the format, but a conversion must never replace recorded runs.
-fn has_catalog(home: &Home) -> Result<bool, Error> {
-    if home.stores_trees()? {
-        return Ok(true);
-    }
-    let records = Records::read(&home.disk()?).map_err(home.read_error())?;
-    Ok(records.runs().any(|(_, run)| run.ending != Ending::Found))
 }
 
 impl Destination for Receiver {

@@ -9,6 +9,7 @@ use crate::peer::home::{Home, MAX_REMEMBERED, Peer};
 
 /// Makes `id` the source of a backup that has a catalog. The caller has the lock.
 pub(super) fn set(home: &Home, id: DeviceId, name: &str, place: &str) -> Result<(), Error> {
+    home.repair()?;
     let mut peers = home.peers()?;
     let previous = home.source()?.and_then(|previous| previous.parse().ok());
     if let Some(previous) = previous
