@@ -1,14 +1,52 @@
 //! The backup's side of a run.
+//!
+//! - `survey` compares the plain copy with the head, and `repair` undoes the differences.
+//! - A `lane` receives changes. It writes each `upload`, and lets `stage` add the change to the open `batch`.
+//! - `installation` ends a batch: `changes` makes the next tree, `keeper` puts the leaving files into the store, and `transition`
+//!   changes the plain copy. `moves` does the same for renamed directories.
+//! - `recovery` finishes an interrupted batch, and `first_tree` starts a catalog.
+
+mod batch;
+mod books;
+mod changes;
+mod cursor;
+mod dirty;
+mod first_tree;
+mod installation;
+mod keeper;
+mod known;
+mod lane;
+mod layout;
+mod moves;
+mod partial;
+mod recovery;
+mod reduction;
+mod repair;
+mod rules;
+mod shared;
+mod stage;
+mod survey;
+mod transition;
+mod upload;
 
 use std::io;
+use std::sync::Mutex;
 
-use netbelt_os::folder::Status;
+use books::Books;
+pub(crate) use first_tree::FirstTree;
+use lane::TargetLane;
+use layout::{PARTIAL, clock_of, with_reserve};
+pub(crate) use recovery::recover;
+pub(crate) use rules::own_rules;
+use shared::Shared;
+use survey::{Finding, Findings};
 
-use super::catalog::{Entry, Head, Packs, Records, Report, Root};
+use super::catalog::{Ending, Entry, Report};
 use super::destination::{Destination, Lane, Move, Refusal, Survey};
 use super::expiry::Retention;
-use crate::folder::BackupDisk;
-use crate::merge::{ContentId, ListingId, RelPath};
+use super::tasks::lock;
+use crate::folder::{BackupDisk, reserve};
+use crate::merge::{ListingId, RelPath};
 
 pub(crate) struct Terms {
     pub(crate) retention: Retention,
@@ -20,81 +58,114 @@ pub(crate) struct Terms {
     pub(crate) forget: Vec<RelPath>,
 }
 
-/// The files of a directory that has no catalog yet, as a tree in memory. Its entries have no attributes.
-pub(crate) struct FirstTree {
-    packs: Packs,
-    root: Root,
-}
-
-impl FirstTree {
-    /// Writes nothing. Hashes each file, unless its content is `known`. Leaves out what the `pinned` rules and the directory's own ignore.
-    pub(crate) fn read<D: BackupDisk>(
-        _disk: &D,
-        _pinned: &[String],
-        _known: &(dyn Fn(&RelPath, &Status) -> Option<ContentId> + Sync),
-    ) -> io::Result<Self> {
-        todo!() // STUB
-    }
-
-    /// Creates the store and a durable catalog with this tree as its head, and with a `Found` record unless the tree is empty. Replaces
-    /// the catalog of an earlier attempt.
-    pub(crate) fn establish<D: BackupDisk>(&mut self, _disk: &D) -> io::Result<()> {
-        todo!() // STUB
-    }
-
-    pub(crate) const fn trees<'a, D>(&'a self, disk: &'a D) -> super::catalog::Trees<'a, D> {
-        super::catalog::Trees { disk, packs: &self.packs }
-    }
-
-    pub(crate) const fn root(&self) -> Root {
-        self.root
-    }
-}
-
-/// Finishes the batch of an interrupted run, and records that run. The caller has the lock.
-pub(crate) fn recover<D: BackupDisk>(_disk: &D) -> io::Result<(Head, Packs, Records)> {
-    todo!() // STUB
-}
-
-/// Returns the text for [`Survey::rules`].
-pub(crate) fn own_rules<D: BackupDisk>(_disk: &D) -> io::Result<Vec<u8>> {
-    todo!() // STUB
-}
-
 /// A backup with a catalog. Until `begin`, it only reads. The caller of `begin` has the lock, and has called [`recover`] before `open`.
 pub(crate) struct Target<D> {
-    disk: D,
+    shared: Shared<D>,
+    rules: Vec<String>,
+    forget: Vec<RelPath>,
+    /// What the last survey has left for `begin`.
+    findings: Mutex<Option<Findings>>,
 }
 
 impl<D: BackupDisk> Target<D> {
-    pub(crate) fn open(_disk: D, _terms: Terms) -> io::Result<Self> {
-        todo!() // STUB
+    pub(crate) fn open(disk: D, terms: Terms) -> io::Result<Self> {
+        let Terms { retention, verifies, rules, forget } = terms;
+        let books = Books::read(&disk)?;
+        Ok(Self { shared: Shared::new(disk, books, retention, verifies), rules, forget, findings: Mutex::default() })
     }
 }
 
 impl<D: BackupDisk> Destination for Target<D> {
     fn survey(&self) -> io::Result<Survey> {
-        todo!()
+        let disk = &self.shared.disk;
+        let rules = own_rules(disk)?;
+        let findings = survey::survey(disk, &self.shared.read().books)?;
+        let lost = findings.iter().filter(|(_, finding)| matches!(finding, Finding::Lost(_)));
+        let lost = lost.map(|(path, _)| path.clone()).collect();
+        *lock(&self.findings) = Some(findings);
+        Ok(Survey { lost, partial: partial::paths(disk)?, rules })
     }
+
     fn top(&self) -> io::Result<Entry> {
-        todo!()
+        let state = self.shared.read();
+        state.books.trees(&self.shared.disk).top(state.books.head.root)
     }
-    fn listings(&self, _: &[ListingId], _: &mut dyn FnMut(Vec<Entry>) -> io::Result<()>) -> io::Result<()> {
-        todo!()
+
+    fn listings(&self, ids: &[ListingId], take: &mut dyn FnMut(Vec<Entry>) -> io::Result<()>) -> io::Result<()> {
+        for id in ids {
+            let entries = self.shared.read().books.trees(&self.shared.disk).listing(*id)?;
+            take(entries)?;
+        }
+        Ok(())
     }
-    fn begin(&self, _: &Report) -> io::Result<()> {
-        todo!()
+
+    fn begin(&self, start: &Report) -> io::Result<()> {
+        let disk = &self.shared.disk.for_thread();
+        let mut state = self.shared.write();
+        if state.books.head.next.is_some() || state.batch().is_ok() {
+            return Err(io::Error::other("the previous run has not ended"));
+        }
+        let findings = lock(&self.findings).take();
+        let findings = findings.map_or_else(|| survey::survey(disk, &state.books), Ok)?;
+        state.blocked = repair::repair(disk, &mut state.books, findings, &self.rules, &mut lock(&self.shared.notes))?;
+        state.hopeless_bytes = None;
+        state.books.head.running = Some(start.clone());
+        state.books.write_head(disk)?;
+        state.open_batch(disk)
     }
-    fn move_directories(&self, _: &[Move]) -> io::Result<()> {
-        todo!()
+
+    fn move_directories(&self, moves: &[Move]) -> io::Result<()> {
+        moves::validate(moves)?;
+        let disk = &self.shared.disk.for_thread();
+        let mut state = self.shared.write();
+        let mut possible = Vec::new();
+        for one in moves {
+            let contains_blocked = state.blocked.keys().any(|blocked| blocked.is_below(&one.from));
+            if contains_blocked || state.check_unblocked(&one.from).and_then(|()| state.check_unblocked(&one.to)).is_err() {
+                continue;
+            }
+            // The open batch brings the missing parents.
+            let batch = state.batch()?;
+            if batch.make_directory(disk, &layout::parent(&one.to)).and_then(|()| batch.check_name(disk, &one.to)).is_ok() {
+                possible.push(one.clone());
+            }
+        }
+        self.shared.between_batches(&mut state, |disk, state, _| moves::install(disk, &mut state.books, possible))
     }
+
     fn lanes(&self) -> io::Result<Vec<Box<dyn Lane + '_>>> {
-        todo!()
+        let mut lanes: Vec<Box<dyn Lane + '_>> = Vec::new();
+        for _ in 0..self.shared.disk.threads() {
+            lanes.push(Box::new(TargetLane::new(&self.shared)?));
+        }
+        Ok(lanes)
     }
+
     fn commit(&self) -> io::Result<Vec<Refusal>> {
-        todo!()
+        self.shared.between_batches(&mut self.shared.write(), |_, _, notes| Ok(std::mem::take(&mut notes.refusals)))
     }
-    fn finish(&self, _: &Report) -> io::Result<Vec<String>> {
-        todo!()
+
+    fn finish(&self, report: &Report) -> io::Result<Vec<String>> {
+        let disk = &self.shared.disk.for_thread();
+        let mut state = self.shared.write();
+        let mut notes = std::mem::take(&mut *lock(&self.shared.notes));
+        state.close_batch(disk, &mut notes)?;
+        layout::empty(disk, &RelPath::private(PARTIAL))?;
+        let books = &mut state.books;
+        for path in &self.forget {
+            with_reserve(disk, || books.stock(disk).forget(path))?;
+        }
+        books.record(disk, report.clone(), Ending::Ended)?;
+        match with_reserve(disk, || books.stock(disk).clean_after_run(self.shared.retention)) {
+            Ok(cleaned) => notes.warnings.extend(cleaned.warnings),
+            Err(error) => notes.warnings.push(format!("cannot remove old versions: {error}")),
+        }
+        // This comes last, because the removal of a link in the store changes the ctime of its name in the plain copy.
+        books.head.checked = clock_of(disk)?;
+        books.head.running = None;
+        books.write_head(disk)?;
+        drop(state);
+        reserve::fill(disk);
+        Ok(notes.into_warnings())
     }
 }
