@@ -107,7 +107,7 @@ impl OldItems {
     }
 
     /// Returns the items that have no role any more, the oldest first.
-    fn unspared(&self, records: &Records, head: &Head) -> Vec<(Key, OldItem)> {
+    pub(crate) fn unspared(&self, records: &Records, head: &Head) -> Vec<(Key, OldItem)> {
         let has_ended = |role: &Role| role.after(records, head.running.is_some()) == Role::Plain;
         let ended: Vec<_> = Role::ALL.into_iter().filter(has_ended).collect();
         let mut items = Vec::new();

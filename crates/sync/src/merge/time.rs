@@ -69,7 +69,7 @@ fn parse(text: &[u8]) -> Option<WallTime> {
 ///
 /// The calculation starts each year in March, so that a leap day is the last day of a year. The calendar repeats after 400 years, which
 /// have 146,097 days.
-const fn date_from_days(days: i64) -> (i64, i64, i64) {
+pub(crate) const fn date_from_days(days: i64) -> (i64, i64, i64) {
     let since_march_of_0 = days + 719_468;
     let (era, day) = (since_march_of_0.div_euclid(146_097), since_march_of_0.rem_euclid(146_097));
     let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub(in crate::peer) use crate::backup::expiry::REMOVED_FOR_SPACE;
 use crate::backup::expiry::{Periods, Retention};
 use crate::folder::Inventory;
 use crate::merge::WallTime;
@@ -18,8 +19,6 @@ pub const DEFAULT: Keep = Keep { age: Duration::from_secs(30 * 24 * 3600), bytes
 /// Stands for a `--max-size` that names the default's number. Unlike a further field, this survives a run of an earlier release.
 const NAMED_DEFAULT: u64 = DEFAULT.bytes + 1;
 const DAY: Duration = Duration::from_secs(24 * 3600);
-/// Follows a number of bytes.
-pub(in crate::peer) const REMOVED_FOR_SPACE: &str = "of old versions were removed before the end of --keep, because the disk is short of space: free some, or set --max-size";
 /// Minimum interval between two warnings of `sync-peer run` about the same limit.
 pub(in crate::peer) const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
 
