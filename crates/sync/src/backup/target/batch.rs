@@ -50,7 +50,8 @@ pub(super) struct Pending {
 impl Batch {
     pub(super) fn new(disk: &impl BackupDisk, number: u64) -> io::Result<Self> {
         let new = RelPath::private(NEW);
-        let pending = Pending { changes: Changes::default(), dirty: Dirty::new(disk), entries: 0, bytes: 0, begun: None };
+        let pending =
+            Pending { changes: Changes::default(), dirty: Dirty::new(disk), entries: 0, bytes: 0, begun: None };
         Ok(Self {
             number,
             keeps_names: disk.creates_alike(&new, &new),

@@ -187,7 +187,10 @@ fn changed(old: Option<Entry>, change: Option<Change>) -> Option<Entry> {
         Some(Change::Put(entry)) if entry.listing().is_none() => Some(entry),
         Some(Change::Put(entry)) => {
             let kept = old.filter(|old| old.listing().is_some()).map(|old| old.body);
-            Some(Entry { body: kept.unwrap_or_else(|| Body::Directory { listing: empty_listing(), files: 0 }), ..entry })
+            Some(Entry {
+                body: kept.unwrap_or_else(|| Body::Directory { listing: empty_listing(), files: 0 }),
+                ..entry
+            })
         }
     }
 }
@@ -198,7 +201,11 @@ fn decode(path: &RelPath, encoded: &[u8]) -> io::Result<Vec<Change>> {
     let mut changes = Vec::new();
     while !input.is_empty() {
         let is_put = input.byte()? == PUT;
-        changes.push(if is_put { Change::Put(Entry::decode(&mut input)?) } else { Change::Delete(input.bytes()?.into()) });
+        changes.push(if is_put {
+            Change::Put(Entry::decode(&mut input)?)
+        } else {
+            Change::Delete(input.bytes()?.into())
+        });
     }
     // The last change of a name comes first, and stays.
     changes.reverse();

@@ -13,7 +13,9 @@ use super::dirty::Dirty;
 use super::layout::{NEW, child, clock_of, empty, is_lost_and_found, is_mount, own_directories};
 use super::recovery::make_directories;
 use super::rules::Rules;
-use crate::backup::catalog::{Body, DIRECTORIES, Ending, Entry, Head, Packs, Records, Report, Root, Trees, empty_listing};
+use crate::backup::catalog::{
+    Body, DIRECTORIES, Ending, Entry, Head, Packs, Records, Report, Root, Trees, empty_listing,
+};
 use crate::backup::tasks::{self, lock};
 use crate::folder::store::{MANIFESTS, item_path};
 use crate::folder::{BackupDisk, Manifest, Store, WHOLE, hash, is_absent};
@@ -29,8 +31,17 @@ pub(crate) struct FirstTree {
     manifests: BTreeMap<ContentId, Manifest>,
 }
 
+/// What an earlier release has recorded about an entry of the plain copy.
+pub(crate) enum Known {
+    /// It is a regular file with this content.
+    Content(ContentId),
+    Unknown,
+    /// No source has sent it. It is left out with all below it, so that the first run sets it aside.
+    Foreign,
+}
+
 struct Walk<'a> {
-    known: &'a (dyn Fn(&RelPath, &Status) -> Option<ContentId> + Sync),
+    known: &'a (dyn Fn(&RelPath, &Status) -> Known + Sync),
     device: u64,
     found: Mutex<Found>,
 }
@@ -47,12 +58,13 @@ impl FirstTree {
     pub(crate) fn read<D: BackupDisk>(
         disk: &D,
         pinned: &[String],
-        known: &(dyn Fn(&RelPath, &Status) -> Option<ContentId> + Sync),
+        known: &(dyn Fn(&RelPath, &Status) -> Known + Sync),
     ) -> io::Result<Self> {
         let walk = Walk { known, device: disk.status(&RelPath::root())?.device, found: Mutex::default() };
         let mut workers: Vec<_> = std::iter::repeat_with(|| Rules::new(pinned)).take(disk.threads()).collect();
         tasks::run(disk, &mut workers, vec![RelPath::root()], |disk, rules, path, below| {
-            walk.directory(disk, rules, &path, below).map_err(|error| io::Error::new(error.kind(), format!("{path}: {error}")))
+            walk.directory(disk, rules, &path, below)
+                .map_err(|error| io::Error::new(error.kind(), format!("{path}: {error}")))
         })?;
         let Found { changes, manifests, .. } = std::mem::take(&mut *lock(&walk.found));
         let mut packs = Packs::default();
@@ -143,13 +155,19 @@ impl Walk<'_> {
             let Ok(path) = directory.join(&name) else { continue };
             let status = match status {
                 // It is a mount whose server is gone.
-                Err(error) if matches!(error.kind(), io::ErrorKind::NotConnected | io::ErrorKind::PermissionDenied) => continue,
+                Err(error) if matches!(error.kind(), io::ErrorKind::NotConnected | io::ErrorKind::PermissionDenied) => {
+                    continue;
+                }
                 status => status?,
             };
             let is_directory = status.kind == FileType::Directory;
+            let known = match (self.known)(&path, &status) {
+                Known::Content(content) => Some(content),
+                Known::Unknown => None,
+                Known::Foreign => continue,
+            };
             // An earlier run needs a known file, even if a rule has come to ignore it. If the rules are unreadable, nothing is lost by
             // taking a file in.
-            let known = if status.kind == FileType::RegularFile { (self.known)(&path, &status) } else { None };
             let is_left_out = is_mount(&status, self.device)
                 || (is_directory && is_lost_and_found(&path))
                 || (known.is_none() && rules.ignores(disk, &path, is_directory) == Some(true));

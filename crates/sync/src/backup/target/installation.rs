@@ -134,13 +134,21 @@ pub(super) fn remainder<D: BackupDisk>(
 }
 
 /// Refuses all changes of a batch whose listings do not fit onto the disk.
-fn discard<D: BackupDisk>(disk: &D, books: &mut Books, next: Root, why: &io::Error, notes: &mut Notes) -> io::Result<()> {
+fn discard<D: BackupDisk>(
+    disk: &D,
+    books: &mut Books,
+    next: Root,
+    why: &io::Error,
+    notes: &mut Notes,
+) -> io::Result<()> {
     let trees = books.trees(disk);
     let old = trees.top(books.head.root)?;
     let new = trees.top(next)?;
     trees.diff(&RelPath::root(), Some(&old), Some(&new), &mut |path, old, new| {
         let differs_only_below = old.zip(new).is_some_and(|(old, new)| {
-            old.listing().is_some() && new.listing().is_some() && *old == Entry { body: old.body.clone(), ..new.clone() }
+            old.listing().is_some()
+                && new.listing().is_some()
+                && *old == Entry { body: old.body.clone(), ..new.clone() }
         });
         if !differs_only_below {
             notes.refuse(path, why);

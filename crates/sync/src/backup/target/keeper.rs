@@ -154,7 +154,8 @@ impl<'a, D: BackupDisk> Keeper<'a, D> {
         let text = format!("{}{line}\n", if last == [b'\n'] { "" } else { "\n" });
         with_reserve(disk, || disk.write_at(&file, text.as_bytes(), end))?;
         self.dirty.add(&list);
-        let text = format!("the backup only receives changes. For restore --reverted, its own version was moved to {kept}");
+        let text =
+            format!("the backup only receives changes. For restore --reverted, its own version was moved to {kept}");
         self.notes.warn(path, &text);
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::known::Known;
+use super::reusable::Reusable;
 use super::shared::Shared;
 use super::stage::{Fault, Original, Stage, Workplace};
 use super::upload::{MAX_BUFFERED_BYTES, Upload};
@@ -22,7 +22,7 @@ pub(super) struct TargetLane<'a, D: BackupDisk> {
     shared: &'a Shared<D>,
     place: Workplace<D>,
     /// For the next file.
-    known: Known<D>,
+    known: Reusable<D>,
     file: Option<Arriving<'a, D>>,
 }
 
@@ -35,7 +35,7 @@ enum Arriving<'a, D: BackupDisk> {
 impl<'a, D: BackupDisk> TargetLane<'a, D> {
     pub(super) fn new(shared: &'a Shared<D>) -> io::Result<Self> {
         let place = Workplace::new(shared.disk.for_thread(), shared.read().batch()?.number);
-        Ok(Self { shared, place, known: Known::new(), file: None })
+        Ok(Self { shared, place, known: Reusable::new(), file: None })
     }
 
     /// Repeats `attempt` while the disk is full, and old versions can make room for `bytes`.
@@ -44,7 +44,9 @@ impl<'a, D: BackupDisk> TargetLane<'a, D> {
         loop {
             match attempt(self)? {
                 // Even if this frees nothing, the end of the batch or another lane may have. So one more attempt follows.
-                Err(Fault::Disk(error)) if is_full(&error) && may_succeed => may_succeed = self.shared.make_room(bytes)?,
+                Err(Fault::Disk(error)) if is_full(&error) && may_succeed => {
+                    may_succeed = self.shared.make_room(bytes)?
+                }
                 result => return Ok(result),
             }
         }
@@ -84,7 +86,7 @@ impl<'a, D: BackupDisk> TargetLane<'a, D> {
         lock(&self.shared.notes).refusals.push(Refusal { path: path.clone(), why, needs_whole_file });
     }
 
-    fn open(&mut self, path: &RelPath, size: u64, verifies: bool, mut known: Known<D>) -> Outcome<Upload<'a, D>> {
+    fn open(&mut self, path: &RelPath, size: u64, verifies: bool, mut known: Reusable<D>) -> Outcome<Upload<'a, D>> {
         // A large file counts before it is written, so that the earlier files need not wait for it.
         if size > MAX_BUFFERED_BYTES
             && let Err(fault) = self.in_batch(path, size, |_| Ok(()))?
@@ -115,12 +117,14 @@ impl<'a, D: BackupDisk> TargetLane<'a, D> {
             Err(fault) => return Ok(Err(fault)),
         };
         let bytes = entry.size().filter(|size| *size <= MAX_BUFFERED_BYTES).unwrap_or_default();
-        self.with_room(bytes, |lane| lane.in_batch(&upload.path, bytes, |stage| Ok(upload.stage(stage, entry, &manifest)?)))
+        self.with_room(bytes, |lane| {
+            lane.in_batch(&upload.path, bytes, |stage| Ok(upload.stage(stage, entry, &manifest)?))
+        })
     }
 
     /// Uploads a file from the backup's own data.
     fn copy(&mut self, path: &RelPath, entry: &Entry, size: u64, original: &Original<D>) -> io::Result<()> {
-        self.start_file(path, size, true, Known::new())?;
+        self.start_file(path, size, true, Reusable::new())?;
         match original {
             Original::Whole(file) => {
                 let mut buffer = vec![0; size.min(COPY_BUFFER_BYTES) as usize];
@@ -141,7 +145,7 @@ impl<'a, D: BackupDisk> TargetLane<'a, D> {
         self.end_file(entry, &Manifest::default())
     }
 
-    fn start_file(&mut self, path: &RelPath, size: u64, verifies: bool, known: Known<D>) -> io::Result<()> {
+    fn start_file(&mut self, path: &RelPath, size: u64, verifies: bool, known: Reusable<D>) -> io::Result<()> {
         if self.file.is_some() || path.is_root() {
             return Err(invalid("change"));
         }
@@ -215,7 +219,7 @@ impl<D: BackupDisk> Lane for TargetLane<'_, D> {
     }
 
     fn known_chunks(&mut self, path: &RelPath, size: u64) -> io::Result<Vec<ChunkId>> {
-        let mut known = Known::new();
+        let mut known = Reusable::new();
         // The source sends the chunks of a file that fails here.
         let _ = self.in_batch(path, 0, |stage| {
             if let Some(entry) = stage.current(path)? {
@@ -229,7 +233,7 @@ impl<D: BackupDisk> Lane for TargetLane<'_, D> {
     }
 
     fn begin_file(&mut self, path: &RelPath, size: u64) -> io::Result<()> {
-        let known = std::mem::replace(&mut self.known, Known::new());
+        let known = std::mem::replace(&mut self.known, Reusable::new());
         self.start_file(path, size, self.shared.verifies, known)
     }
 

@@ -14,7 +14,6 @@ mod dirty;
 mod first_tree;
 mod installation;
 mod keeper;
-mod known;
 mod lane;
 mod layout;
 mod moves;
@@ -22,6 +21,7 @@ mod partial;
 mod recovery;
 mod reduction;
 mod repair;
+mod reusable;
 mod rules;
 mod shared;
 mod stage;
@@ -33,7 +33,7 @@ use std::io;
 use std::sync::Mutex;
 
 use books::Books;
-pub(crate) use first_tree::FirstTree;
+pub(crate) use first_tree::{FirstTree, Known};
 use lane::TargetLane;
 use layout::{PARTIAL, clock_of, with_reserve};
 pub(crate) use recovery::recover;
@@ -121,12 +121,18 @@ impl<D: BackupDisk> Destination for Target<D> {
         let mut possible = Vec::new();
         for one in moves {
             let contains_blocked = state.blocked.keys().any(|blocked| blocked.is_below(&one.from));
-            if contains_blocked || state.check_unblocked(&one.from).and_then(|()| state.check_unblocked(&one.to)).is_err() {
+            if contains_blocked
+                || state.check_unblocked(&one.from).and_then(|()| state.check_unblocked(&one.to)).is_err()
+            {
                 continue;
             }
             // The open batch brings the missing parents.
             let batch = state.batch()?;
-            if batch.make_directory(disk, &layout::parent(&one.to)).and_then(|()| batch.check_name(disk, &one.to)).is_ok() {
+            if batch
+                .make_directory(disk, &layout::parent(&one.to))
+                .and_then(|()| batch.check_name(disk, &one.to))
+                .is_ok()
+            {
                 possible.push(one.clone());
             }
         }
@@ -152,17 +158,17 @@ impl<D: BackupDisk> Destination for Target<D> {
         state.close_batch(disk, &mut notes)?;
         layout::empty(disk, &RelPath::private(PARTIAL))?;
         let books = &mut state.books;
+        books.record(disk, report.clone(), Ending::Ended)?;
+        books.head.running = None;
         for path in &self.forget {
             with_reserve(disk, || books.stock(disk).forget(path))?;
         }
-        books.record(disk, report.clone(), Ending::Ended)?;
         match with_reserve(disk, || books.stock(disk).clean_after_run(self.shared.retention)) {
             Ok(cleaned) => notes.warnings.extend(cleaned.warnings),
             Err(error) => notes.warnings.push(format!("cannot remove old versions: {error}")),
         }
         // This comes last, because the removal of a link in the store changes the ctime of its name in the plain copy.
         books.head.checked = clock_of(disk)?;
-        books.head.running = None;
         books.write_head(disk)?;
         drop(state);
         reserve::fill(disk);

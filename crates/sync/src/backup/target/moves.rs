@@ -111,7 +111,11 @@ fn conclude<D: BackupDisk>(disk: &D, books: &mut Books, done: &[Move]) -> io::Re
 }
 
 fn encode(path: &RelPath) -> String {
-    path.as_bytes().iter().flat_map(|byte| [byte >> 4, byte & 15]).filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
+    path.as_bytes()
+        .iter()
+        .flat_map(|byte| [byte >> 4, byte & 15])
+        .filter_map(|digit| char::from_digit(digit.into(), 16))
+        .collect()
 }
 
 fn decode(hexadecimal: &str) -> io::Result<RelPath> {

@@ -29,7 +29,11 @@ pub(super) fn paths(disk: &impl BackupDisk) -> io::Result<BTreeSet<RelPath>> {
         let len = disk.read_at(&disk.open(&place.with_suffix(LABEL)).ok()?, &mut bytes, 0).ok()?;
         RelPath::from_slice(&bytes[..len]).ok().filter(|path| place_of(path) == place)
     };
-    Ok(names.iter().filter(|name| !name.ends_with(LABEL)).filter_map(|name| read_label(child(&directory, name))).collect())
+    Ok(names
+        .iter()
+        .filter(|name| !name.ends_with(LABEL))
+        .filter_map(|name| read_label(child(&directory, name)))
+        .collect())
 }
 
 /// Removes what is left of an upload to `path`. The end of the run removes what this cannot.
@@ -68,12 +72,17 @@ impl<D: BackupDisk> Partial<D> {
             }
         }
         self.diverge(disk, offset)?;
-        if makes_holes { write_sparsely(disk, &self.file, bytes, offset) } else { disk.write_at(&self.file, bytes, offset) }
+        if makes_holes {
+            write_sparsely(disk, &self.file, bytes, offset)
+        } else {
+            disk.write_at(&self.file, bytes, offset)
+        }
     }
 
     /// Leaves a hole.
     pub(super) fn skip(&mut self, disk: &D, count: u64, offset: u64) -> io::Result<()> {
-        if self.earlier.is_some() && disk.next_data(&self.file, offset)?.is_some_and(|data| data.start < offset + count) {
+        if self.earlier.is_some() && disk.next_data(&self.file, offset)?.is_some_and(|data| data.start < offset + count)
+        {
             self.diverge(disk, offset)?;
         }
         Ok(())

@@ -75,7 +75,14 @@ fn not_running() -> io::Error {
 impl<D: BackupDisk> Shared<D> {
     pub(super) fn new(disk: D, books: Books, retention: Retention, verifies: bool) -> Self {
         let state = State { books, batch: None, batches: 0, blocked: BTreeMap::new(), hopeless_bytes: None };
-        Self { disk, retention, verifies, state: RwLock::new(state), notes: Mutex::default(), uploading: Mutex::default() }
+        Self {
+            disk,
+            retention,
+            verifies,
+            state: RwLock::new(state),
+            notes: Mutex::default(),
+            uploading: Mutex::default(),
+        }
     }
 
     pub(super) fn read(&self) -> RwLockReadGuard<'_, State> {
@@ -120,7 +127,7 @@ impl<D: BackupDisk> Shared<D> {
             let has_freed = match with_reserve(disk, || state.books.stock(disk).make_room(self.retention, needed)) {
                 Ok(cleaned) => {
                     notes.warnings.extend(cleaned.warnings);
-                    cleaned.contents > 0
+                    cleaned.bytes > 0
                 }
                 Err(error) => {
                     notes.warnings.push(format!("cannot remove old versions: {error}"));

@@ -7,8 +7,8 @@ use netbelt_os::folder::Status;
 use super::batch::{Batch, explained};
 use super::books::Books;
 use super::cursor::Cursor;
-use super::known::Known;
 use super::layout::{are_linked, has_stamp, is_unsupported, look, mode_of, parent, staged, stored};
+use super::reusable::Reusable;
 use crate::backup::catalog::{Body, Entry};
 use crate::folder::{BackupDisk, FileSystem, Manifest, Store, hash, identity};
 use crate::merge::{ContentId, RelPath};
@@ -45,7 +45,10 @@ impl<D> Workplace<D> {
 pub(super) enum Original<D: FileSystem> {
     Whole(D::File),
     /// The chunks are in the store, or in the file that has replaced this version.
-    Reduced { manifest: Manifest, successor: Known<D> },
+    Reduced {
+        manifest: Manifest,
+        successor: Reusable<D>,
+    },
 }
 
 pub(super) struct Stage<'a, D> {
@@ -155,7 +158,7 @@ impl<D: BackupDisk> Stage<'_, D> {
         let disk = &self.place.disk;
         let manifest = if size == 0 { Some(Manifest::default()) } else { Store::default().manifest(disk, content)? };
         let manifest = manifest.ok_or(Fault::NeedsWholeFile)?;
-        let mut known = Known::new();
+        let mut known = Reusable::new();
         if let Some(successor) = successor {
             known.add_current(disk, from, successor).map_err(|_| Fault::NeedsWholeFile)?;
         }

@@ -6,9 +6,9 @@ use std::io;
 use std::sync::Mutex;
 
 use super::batch::explained;
-use super::known::Known;
 use super::layout::{is_unsupported, mode_of};
 use super::partial::{self, Partial, write_sparsely};
+use super::reusable::Reusable;
 use super::stage::{Fault, Stage};
 use crate::backup::catalog::{Body, Entry};
 use crate::backup::tasks::lock;
@@ -29,7 +29,7 @@ pub(super) struct Upload<'a, D: FileSystem> {
     hasher: Option<Hasher>,
     /// True if the backup has supplied some of the data.
     has_own_data: bool,
-    pub(super) known: Known<D>,
+    pub(super) known: Reusable<D>,
     sink: Sink<'a, D>,
 }
 
@@ -57,7 +57,7 @@ impl<'a, D: BackupDisk> Upload<'a, D> {
         path: &RelPath,
         size: u64,
         verifies: bool,
-        known: &mut Known<D>,
+        known: &mut Reusable<D>,
         uploading: &'a Mutex<BTreeSet<RelPath>>,
     ) -> io::Result<Self> {
         let sink = if size <= MAX_BUFFERED_BYTES {
@@ -71,7 +71,7 @@ impl<'a, D: BackupDisk> Upload<'a, D> {
             return Err(io::Error::other("it was sent twice at once"));
         };
         let hasher = (verifies || !known.is_empty()).then(|| Hasher::new(size));
-        let known = std::mem::replace(known, Known::new());
+        let known = std::mem::replace(known, Reusable::new());
         Ok(Self { path: path.clone(), size, offset: 0, hasher, has_own_data: false, known, sink })
     }
 

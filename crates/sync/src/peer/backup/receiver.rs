@@ -19,7 +19,7 @@ use crate::backup::Omissions;
 use crate::backup::catalog::{Ending, Entry, Report, Root, empty_listing};
 use crate::backup::destination::{Destination, Lane, Move, Refusal, Survey};
 use crate::backup::expiry::{Periods, Retention};
-use crate::backup::target::{self, FirstTree, Target, Terms};
+use crate::backup::target::{self, FirstTree, Known, Target, Terms};
 use crate::backup::tasks::lock;
 use crate::folder::{Disk, is_absent};
 use crate::merge::{DeviceId, ListingId, RelPath};
@@ -185,7 +185,7 @@ impl Receiver {
             (empty, Some(home)) => {
                 empty.insert(conversion::first_tree(home, &self.order.rules).map_err(io::Error::other)?)
             }
-            (empty, None) => empty.insert(FirstTree::read(disk, &self.order.rules, &|_, _| None)?),
+            (empty, None) => empty.insert(FirstTree::read(disk, &self.order.rules, &|_, _| Known::Unknown)?),
         };
         work(tree)
     }
@@ -251,7 +251,7 @@ impl Receiver {
     fn convert(&self, home: &Home, disk: &Disk) -> Result<(), Error> {
         let mut tree = match lock(&self.first_tree).take() {
             Some(tree) => tree,
-            None => FirstTree::read(disk, &self.order.rules, &|_, _| None).map_err(home.read_error())?,
+            None => FirstTree::read(disk, &self.order.rules, &|_, _| Known::Unknown).map_err(home.read_error())?,
         };
         conversion::convert(home, &mut tree, self.order.id.clone())?;
         self.open_target(home)

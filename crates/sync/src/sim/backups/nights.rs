@@ -17,7 +17,7 @@ use super::user::{User, remove_all};
 use crate::backup::expiry::{Periods, Retention};
 use crate::backup::reader::Reader;
 use crate::backup::source::{Options, Outcome, back_up};
-use crate::backup::target::{FirstTree, Target, Terms, recover};
+use crate::backup::target::{FirstTree, Known, Target, Terms, recover};
 use crate::backup::tasks::lock;
 use crate::folder::{BackupDisk, FileSystem};
 use crate::merge::{RelPath, WallTime};
@@ -259,7 +259,7 @@ impl Nights {
     /// Does what `once --send-only` does, on the handles that have faults.
     fn back_up(source: &SimDisk, target: &SimDisk, terms: Terms, is_established: &mut bool) -> io::Result<Outcome> {
         if !*is_established {
-            FirstTree::read(target, &[], &|_, _| None)?.establish(target)?;
+            FirstTree::read(target, &[], &|_, _| Known::Unknown)?.establish(target)?;
             *is_established = true;
         }
         recover(target)?;

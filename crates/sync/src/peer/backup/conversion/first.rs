@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use netbelt_os::folder::Status;
 
-use crate::backup::target::FirstTree;
+use crate::backup::target::{FirstTree, Known};
 use crate::folder::{BackupDisk, Disk, Kind, hash, stat_of};
 use crate::merge::{ContentId, RelPath};
 use crate::peer::add_rules;
@@ -27,16 +27,7 @@ pub(in crate::peer) fn first_tree(home: &Home, pinned: &[String]) -> Result<Firs
     // The files that the new rules ignore are still part of the last run. The next run judges their removal.
     let rules = if is_backup { add_rules::pinned(home)? } else { pinned.to_vec() };
     let judge = Judge { home, disk: disk.for_thread(), index, is_backup, has_lost_power, sent: OnceLock::new() };
-    FirstTree::read(&disk, &rules, &|path, status| {
-        if let Known::Content(content) = judge.known(path, status) { Some(content) } else { None }
-    })
-    .map_err(home.read_error())
-}
-
-enum Known {
-    Content(ContentId),
-    Unknown,
-    Foreign,
+    FirstTree::read(&disk, &rules, &|path, status| judge.known(path, status)).map_err(home.read_error())
 }
 
 struct Judge<'a> {

@@ -11,7 +11,7 @@ use crate::folder::{BackupDisk, FileSystem, Manifest, Store, hash};
 use crate::merge::{ChunkId, RelPath};
 
 /// It keeps its files open, because the end of a batch can move them.
-pub(super) struct Known<D: FileSystem> {
+pub(super) struct Reusable<D: FileSystem> {
     files: Vec<D::File>,
     /// The position in `files`, and the bytes in that file.
     chunks: BTreeMap<ChunkId, (usize, Range<u64>)>,
@@ -19,7 +19,7 @@ pub(super) struct Known<D: FileSystem> {
     partial: Option<(RelPath, u64)>,
 }
 
-impl<D: BackupDisk> Known<D> {
+impl<D: BackupDisk> Reusable<D> {
     pub(super) const fn new() -> Self {
         Self { files: Vec::new(), chunks: BTreeMap::new(), partial: None }
     }
