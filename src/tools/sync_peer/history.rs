@@ -107,13 +107,6 @@ pub(super) fn list(items: Items, path: &RelPath, output: &Output) -> Result<(), 
     print_items(items.into_iter().filter(|(at, item)| !(at == path && item.is_directory())), output)
 }
 
-pub(super) fn print_entries<'a>(
-    entries: impl Iterator<Item = (&'a RelPath, &'a Entry)>,
-    output: &Output,
-) -> Result<(), Failure> {
-    print_items(entries.map(|(path, entry)| (path.clone(), Item::Plain(entry.clone()))), output)
-}
-
 pub(super) fn print_items(items: impl Iterator<Item = (RelPath, Item)>, output: &Output) -> Result<(), Failure> {
     let octal = |mode: &u32| Some(format!("{mode:03o}"));
     let facts = |item: &Item| match item {

@@ -1,7 +1,9 @@
 //! `sync-peer restore --with`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
 use std::path::Path;
+use std::pin::pin;
 use std::sync::Arc;
 
 use netbelt_sync::peer::backup::limits::Limits;
@@ -19,6 +21,7 @@ use super::args::RemoteProgram;
 use super::progress::Bar;
 use super::synchronise::{self, KEEP_ALL};
 use super::with;
+use crate::command::batch::Batch;
 use crate::command::{Failure, Kind, Output};
 use crate::merge::RelPath;
 use crate::tools::counted;
@@ -56,6 +59,47 @@ struct Counts {
     omitted: BTreeMap<Omitted, (RelPath, u64)>,
 }
 
+/// Prints the lines that are ready at once with one write. A closed stdout must not leave the restore half done, so it ignores errors.
+struct Lines<'a> {
+    batch: Batch<'a>,
+    bar: &'a Bar,
+    /// A bar must leave the screen for each write, so no line waits then.
+    has_bar: bool,
+}
+
+impl Lines<'_> {
+    fn push(&self, line: String) {
+        self.bar.hidden(|| {
+            let _ = self.batch.line(line);
+            if self.has_bar {
+                self.flush();
+            }
+        });
+    }
+
+    fn flush(&self) {
+        let _ = self.batch.flush();
+    }
+
+    /// Runs `work`, and flushes whenever it waits.
+    async fn around<T>(&self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        poll_fn(|context| {
+            let result = work.as_mut().poll(context);
+            self.flush();
+            result
+        })
+        .await
+    }
+}
+
+/// An interrupted restore reports its last files while it is dropped.
+impl Drop for Lines<'_> {
+    fn drop(&mut self) {
+        self.flush();
+    }
+}
+
 impl Restore<'_> {
     pub(super) async fn run(self, dir: &Path, target: &Target, remote: &RemoteProgram) -> Result<(), Failure> {
         let names = |quote: &str| {
@@ -70,23 +114,26 @@ impl Restore<'_> {
         }
         let mut counts = Counts::default();
         let mut partner = remote.reader(dir, target, self.bar, self.output).await?;
-        let restored = partner
-            .restore(&self.selections, self.options, |path, outcome| self.report(&mut counts, path, outcome))
-            .await;
+        let lines = Lines { batch: Batch::new(self.output), bar: self.bar, has_bar: self.bar.for_partner().is_some() };
+        let report = |path: &RelPath, outcome| self.report(&mut counts, &lines, path, outcome);
+        let restored = lines.around(partner.restore(&self.selections, self.options, report)).await;
         self.bar.clear();
         for (what, (first, count)) in &counts.omitted {
             let others = if *count > 1 { format!(" and {}", counted(count - 1, "more path")) } else { String::new() };
+            let of = if is_whole_path(*what) { "" } else { " of" };
             let (what, why) = describe(*what);
-            tracing::warn!("left out {what} of {first}{others}: {why}");
+            tracing::warn!("left out {what}{of} {first}{others}: {why}");
         }
         restored.map_err(|error| with::failure(error, dir))?;
         if counts.failed > 0 {
             return Err(Failure::new(Kind::No, format!("{} could not be restored", counted(counts.failed, "file"))));
         }
-        if !counts.omitted.is_empty() && is_root() {
-            return Err(Failure::new(Kind::No, "all contents are restored, but not all attributes"));
+        let lacks_paths = counts.omitted.keys().copied().any(is_whole_path);
+        if !counts.omitted.is_empty() && is_root() && !self.options.is_dry {
+            let what = if lacks_paths { "special files" } else { "attributes" };
+            return Err(Failure::new(Kind::No, format!("all contents are restored, but not all {what}")));
         }
-        if counts.restored == 0 {
+        if counts.restored == 0 && !lacks_paths {
             tracing::info!("{} already has this version: --at selects an earlier one", names("'"));
         }
         Ok(())
@@ -103,7 +150,7 @@ impl Restore<'_> {
         self.run(&link.home.root, &target, &RemoteProgram { bring, remote_path }).await
     }
 
-    fn report(&self, counts: &mut Counts, path: &RelPath, outcome: Outcome) {
+    fn report(&self, counts: &mut Counts, lines: &Lines<'_>, path: &RelPath, outcome: Outcome) {
         let mut count = |omitted: &BTreeSet<Omitted>| {
             for what in omitted {
                 counts.omitted.entry(*what).or_insert_with(|| (path.clone(), 0)).1 += 1;
@@ -111,14 +158,25 @@ impl Restore<'_> {
         };
         let line = match outcome {
             Outcome::Omitted(omitted) => return count(&omitted),
+            Outcome::LeftOut(what) => {
+                count(&[what].into());
+                if !self.output.is_json() {
+                    return;
+                }
+                path_event("skip", path, json!({ "why": describe(what).1 })).to_string()
+            }
             Outcome::Restored { kept, omitted } => {
                 count(&omitted);
                 counts.restored += 1;
-                kept.iter().for_each(|kept| tracing::warn!("the replaced version of {path} stays as {kept}"));
+                if let Some(kept) = &kept {
+                    lines.flush();
+                    tracing::warn!("the replaced version of {path} stays as {kept}");
+                }
                 if self.output.is_json() { self.event(path, kept.as_ref(), &omitted) } else { path.to_string() }
             }
             Outcome::Failed(why) => {
                 counts.failed += 1;
+                lines.flush();
                 tracing::error!("{path}: {why}");
                 if !self.output.is_json() {
                     return;
@@ -126,7 +184,7 @@ impl Restore<'_> {
                 path_event("skip", path, json!({ "why": why })).to_string()
             }
         };
-        let _ = self.bar.hidden(|| self.output.line(&line)); // a closed stdout must not leave the restore half done
+        lines.push(line);
     }
 
     fn event(&self, path: &RelPath, kept: Option<&RelPath>, omitted: &BTreeSet<Omitted>) -> String {
@@ -140,6 +198,10 @@ impl Restore<'_> {
         }
         json.to_string()
     }
+}
+
+const fn is_whole_path(what: Omitted) -> bool {
+    matches!(what, Omitted::Device | Omitted::SpecialFile)
 }
 
 fn describe(what: Omitted) -> (&'static str, &'static str) {
@@ -156,5 +218,9 @@ fn describe(what: Omitted) -> (&'static str, &'static str) {
             "if you trust the backup, add --allow-setuid. Capabilities also need root, and a disk that keeps them",
         ),
         Omitted::HardLink => ("the hard link", "the disk rejects it, so this is a copy"),
+        Omitted::Time => ("the time", "it needs the owner's rights, and a disk that keeps it"),
+        Omitted::Device if is_root() => ("the device file", "if you trust the backup, add --allow-setuid"),
+        Omitted::Device => ("the device file", "restore as root to get it"),
+        Omitted::SpecialFile => ("the special file", "this system or the disk rejects it"),
     }
 }

@@ -15,7 +15,7 @@ pub enum Item {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct SpecialFile {
-    kind: catalog::Special,
+    pub(super) kind: catalog::Special,
     pub mode: u32,
 }
 

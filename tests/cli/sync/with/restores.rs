@@ -2,6 +2,7 @@
 
 use std::os::unix::fs::MetadataExt;
 
+use super::attributes::{ACCESS, DEFAULT, acl};
 use super::sudo::{AS_OWNER, site_of_other_user};
 use super::*;
 
@@ -55,15 +56,15 @@ fn file_with_other_rules_stays_and_fails_the_restore() {
     assert_eq!(site.run("restore docs . --with host:b").expect(0).stdout, "");
 }
 
-/// The second thread could create its temporary file while the first one has made the directory writable.
+/// A worker could create its temporary file while the first thread has made the directory writable.
 #[test]
-fn only_writable_directories_get_a_second_writer() {
+fn only_writable_directories_get_a_worker() {
     let Some(site) = site_of_other_user() else { return };
     site.shell(
         "cd docs; mkdir closed open; for n in $(seq 20); do echo $n | tee closed/c$n open/o$n; done; chmod 555 closed",
     );
     site.back_up("");
-    site.shell("chown -R 65534 b");
+    site.shell(&format!("chown -R 65534 b; {AS_OWNER} sh -ec 'mkdir -p out/closed out/open; chmod 555 out/closed'"));
     if site.trace("-e trace=none", "--version").is_none() {
         return;
     }
@@ -71,9 +72,59 @@ fn only_writable_directories_get_a_second_writer() {
         site.shell(&format!(
             "strace -f -s 99 -o trace -e trace=openat {AS_OWNER} ./sync-peer restore out {dir} --with b"
         ));
-        assert_eq!(fs::read_to_string(site.path("trace")).unwrap().contains(".2.tmp~"), expected, "{dir}");
+        let trace = fs::read_to_string(site.path("trace")).unwrap();
+        let has_worker = trace.lines().any(|line| line.contains(".tmp~") && !line.contains(".1.tmp~"));
+        assert_eq!(has_worker, expected, "{dir}");
         site.shell(&format!("diff -r docs/{dir} out/{dir}"));
     }
+}
+
+/// Creates `docs/tree`, which has enough entries for a worker.
+const TREE: &str = "mkdir -p docs/tree/sub/empty; cd docs/tree; for n in $(seq 20); do echo $n >sub/$n; done; \
+                    ln -s sub link; : >void; truncate -s 200000 sparse; chmod 666 sub/1 sub/2; chmod 400 sub/3";
+
+#[test]
+fn directory_that_is_built_as_a_whole_equals_its_source() {
+    let site = Site::new();
+    site.shell(&format!("{TREE}; chmod 1750 sub; chmod 555 sub/empty; touch -h -t 200101010000 . * sub/*"));
+    if rustix::process::geteuid().is_root() {
+        site.shell("cd docs/tree; chown -h 4242:4343 link sub/4 sub/5 sub/empty; chmod 4750 sub/5");
+    }
+    site.back_up("");
+    site.run("restore out . --with b --allow-setuid").expect(0);
+    assert_eq!(site.inventory("out"), site.inventory("docs"));
+    site.shell("diff -r docs out");
+    assert_eq!(site.run("restore out . --with b --allow-setuid").expect(0).stdout, "");
+}
+
+#[test]
+fn directory_that_is_built_as_a_whole_inherits_no_acl() {
+    let Some(site) = Site::with_attribute(ACCESS) else { return };
+    site.shell(TREE);
+    site.shell("mkdir out");
+    site.set("out", DEFAULT, &acl(5));
+    site.back_up("");
+    site.run("restore out tree --with b").expect(0);
+    assert_eq!(site.inventory("out/tree"), site.inventory("docs/tree"));
+    for path in ["out/tree", "out/tree/sub", "out/tree/sub/7"] {
+        assert_eq!([ACCESS, DEFAULT].map(|name| site.get(path, name)), [None, None], "{path}");
+    }
+}
+
+#[test]
+fn killed_restore_shows_no_partial_file_and_the_next_one_cleans_up() {
+    let site = Site::new();
+    site.shell(TREE);
+    site.back_up("");
+    let kill = "-e trace=pwrite64 -e inject=pwrite64:signal=KILL:when=9";
+    if site.trace(kill, "restore out . --with b").is_none() {
+        return;
+    }
+    assert_eq!((site.shell("ls out"), site.shell("ls -A out | wc -l")), (String::new(), "1".to_owned()));
+    // Another user could give such a name to a directory that only root can empty.
+    site.shell("cd out; mkdir -m 700 .sync-peer-restore.tmp~; echo 1 >.sync-peer-restore.tmp~/foreign");
+    site.run("restore out . --with b").expect(0);
+    site.shell("rm out/.sync-peer-restore.tmp~/foreign; rmdir out/.sync-peer-restore.tmp~; diff -r docs out");
 }
 
 #[test]

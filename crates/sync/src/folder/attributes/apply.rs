@@ -1,16 +1,16 @@
 //! Gives a restored file its attributes. If one cannot be applied, nobody gains access by that.
 
 use std::collections::BTreeSet;
-use std::fs::{File, Permissions};
+use std::fs::File;
 use std::io;
-use std::os::unix::fs::{PermissionsExt, fchown};
 use std::sync::Arc;
 
-use netbelt_os::folder::{self as os, is_root};
-use rustix::fs::{FileType, XattrFlags, fremovexattr, fsetxattr};
+use netbelt_os::folder::is_root;
+use rustix::fs::FileType;
 use serde::Serialize;
 
 use super::file::{Attributes, Blob, CAPABILITY, SETGID, SETUID, is_any_acl};
+use super::handle::Handle;
 use super::id::Id;
 use super::{acl, nfs4};
 
@@ -32,6 +32,12 @@ pub enum Omitted {
     HardLink,
     /// The backup could not read the ACLs and the other extended attributes.
     UnreadAttributes,
+    /// The modification time of a directory, a link or a special file.
+    Time,
+    /// The whole path, which is a device that needs root and trust in the backup.
+    Device,
+    /// The whole path, which is a special file that the system or the disk rejects.
+    SpecialFile,
 }
 
 #[derive(Clone)]
@@ -58,8 +64,8 @@ fn has_same_owners(found: &Attributes, wanted: &Attributes) -> bool {
 }
 
 /// macOS would store an ACL, and ignore it.
-fn set_acl(file: &File, name: &[u8], value: &[u8]) -> bool {
-    netbelt_os::has_linux_calls() && fsetxattr(file, name, value, XattrFlags::empty()).is_ok()
+fn set_acl(file: Handle<'_>, name: &[u8], value: &[u8]) -> bool {
+    netbelt_os::has_linux_calls() && file.set(name, value).is_ok()
 }
 
 impl Wanted {
@@ -79,6 +85,10 @@ impl Wanted {
         has_same_owners(found, wanted)
             && self.surplus(found, wanted).next().is_none()
             && lacking(found, wanted).next().is_none()
+    }
+
+    pub(crate) fn has_extended(&self) -> bool {
+        self.attributes.as_ref().is_some_and(|it| !it.extended.is_empty())
     }
 
     pub(crate) fn is_met_by(&self, found: &Attributes) -> bool {
@@ -111,17 +121,19 @@ impl Wanted {
 
     /// Gives an open file or directory these attributes, and the permissions `mode`.
     pub(crate) fn apply(&self, file: &File, mode: u32) -> io::Result<BTreeSet<Omitted>> {
-        let chmod = |mode| file.set_permissions(Permissions::from_mode(mode));
-        let status = os::status(file)?;
+        self.apply_to(Handle::Open(file), mode)
+    }
+
+    pub(in crate::folder) fn apply_to(&self, file: Handle<'_>, mode: u32) -> io::Result<BTreeSet<Omitted>> {
+        let status = file.status()?;
         let mut mode = mode & 0o777;
-        let found = Attributes::of_file(file, &status)?;
+        let found = file.attributes(&status)?;
         let Some(mut wanted) = self.attributes.clone() else {
-            found
-                .extended
-                .keys()
-                .filter(|name| name.0 == acl::ACCESS)
-                .try_for_each(|name| fremovexattr(file, &name.0[..]))?;
-            return chmod(acl::narrowed(mode, &[])).map(|()| [Omitted::Attributes].into());
+            if found.get(acl::ACCESS).is_some() {
+                file.remove(acl::ACCESS)?;
+            }
+            file.set_mode(acl::narrowed(mode, &[]))?;
+            return Ok([Omitted::Attributes].into());
         };
         if self.is_equal(&found, &wanted) {
             let mode = mode | (wanted.special & 0o7000);
@@ -133,9 +145,9 @@ impl Wanted {
             }
         }
         // No state in between may open the file. Setting an extended attribute needs the right to write.
-        chmod(status.mode & 0o700 | 0o600)?;
+        file.set_mode((status.mode & 0o700) | 0o600)?;
         // This comes first, because it clears setuid and the capabilities.
-        let mut omitted = self.set_owner(&found, |user, group| fchown(file, user, group));
+        let mut omitted = self.set_owner(&found, |user, group| file.set_owner(user, group));
         let is_file = status.kind != FileType::Directory;
         if is_file && wanted.has_privileges() && !self.allows_privileges {
             wanted = Arc::new(wanted.without_privileges());
@@ -143,7 +155,7 @@ impl Wanted {
         }
         // An inherited ACL that stays would open the file.
         for name in found.extended.keys().filter(|name| acl::is_acl(&name.0)) {
-            fremovexattr(file, &name.0[..])?;
+            file.remove(&name.0)?;
         }
         // NFS 4 can only replace it. If that fails, the group's bits may still limit its entries.
         if self.knows_nfs4_acl && found.get(nfs4::NAME).is_some() && !set_acl(file, nfs4::NAME, nfs4::PRIVATE) {
@@ -151,11 +163,11 @@ impl Wanted {
             mode &= 0o700;
         }
         for name in self.surplus(&found, &wanted).filter(|name| !is_any_acl(&name.0) && name.0 != CAPABILITY) {
-            omitted.extend(fremovexattr(file, &name.0[..]).is_err().then_some(Omitted::ExtendedAttributes));
+            omitted.extend(file.remove(&name.0).is_err().then_some(Omitted::ExtendedAttributes));
         }
-        let _ = fremovexattr(file, CAPABILITY); // it is usually absent
+        let _ = file.remove(CAPABILITY); // it is usually absent
         for (name, value) in wanted.extended.iter().filter(|(name, _)| !is_any_acl(&name.0) && is_settable(name)) {
-            if fsetxattr(file, &name.0[..], &value.0, XattrFlags::empty()).is_err() {
+            if file.set(&name.0, &value.0).is_err() {
                 omitted.insert(if name.0 == CAPABILITY { Omitted::Privileges } else { Omitted::ExtendedAttributes });
             }
         }
@@ -166,7 +178,7 @@ impl Wanted {
 
 /// Sets the ACLs and the mode. `omitted` shows whether the file has got its owner and its group.
 fn set_access(
-    file: &File,
+    file: Handle<'_>,
     wanted: &Attributes,
     mut mode: u32,
     mut omitted: BTreeSet<Omitted>,
@@ -197,10 +209,10 @@ fn set_access(
     Ok(omitted)
 }
 
-fn set_mode(file: &File, mode: u32, mut omitted: BTreeSet<Omitted>) -> io::Result<BTreeSet<Omitted>> {
-    file.set_permissions(Permissions::from_mode(mode))?;
+fn set_mode(file: Handle<'_>, mode: u32, mut omitted: BTreeSet<Omitted>) -> io::Result<BTreeSet<Omitted>> {
+    file.set_mode(mode)?;
     // A `chmod` by a user outside the group clears setgid.
-    if mode & SETGID != 0 && os::status(file)?.mode & SETGID == 0 {
+    if mode & SETGID != 0 && file.status()?.mode & SETGID == 0 {
         omitted.insert(Omitted::Group);
     }
     Ok(omitted)

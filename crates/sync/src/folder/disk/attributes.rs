@@ -114,6 +114,12 @@ impl Disk {
         }))
     }
 
+    pub(crate) fn attributes_of_root(&self) -> io::Result<(Status, Attributes)> {
+        let root = self.open_at(&RelPath::root(), OFlags::RDONLY | OFlags::DIRECTORY)?;
+        let status = os::status(&root)?;
+        Ok((status, Attributes::of_file(&root, &status)?))
+    }
+
     /// Gives the file `path` the further name `new` in `other`.
     pub(crate) fn link(&self, path: &RelPath, other: &Self, new: &RelPath) -> io::Result<()> {
         let ((old_parent, old), (new_parent, new)) = (self.open_parent(path)?, other.open_parent(new)?);

@@ -9,6 +9,7 @@ mod flusher;
 mod heritage;
 mod modes;
 mod spelling;
+pub(crate) mod staging;
 mod trail;
 mod volume;
 mod writers;

@@ -4,8 +4,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use super::Partner;
-use crate::merge::{Entry, RelPath};
+use crate::merge::RelPath;
 use crate::peer::backup::runs::Run;
+use crate::peer::changes::Item;
 use crate::peer::error::Error;
 use crate::peer::paths::Name;
 use crate::peer::status::Amount;
@@ -49,8 +50,8 @@ impl Partner {
         self.finish(ssh, done).await
     }
 
-    /// Returns the versions that a restore would use.
-    pub async fn list(&mut self, selection: &Selection) -> Result<Vec<(RelPath, Entry)>, PartnerError> {
+    /// Returns the entries that a restore would use.
+    pub async fn list(&mut self, selection: &Selection) -> Result<Vec<(RelPath, Item)>, PartnerError> {
         let (mut ssh, sides) = self.greet().await?;
         self.check_prepared(&sides)?;
         let versions = restore::list(&mut ssh, selection).await;

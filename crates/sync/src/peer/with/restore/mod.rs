@@ -2,31 +2,34 @@
 //! this one need not be prepared.
 //!
 //! `listing` gets the versions, `owners` translates their ids, and `plan` compares them with the disk. `writer` receives the contents, and
-//! `placing` and `second_writer` put them into their directories. `top` treats the target directory itself.
+//! `placing` and `workers` put them into their directories. `top` treats the target directory itself.
 
 mod listing;
+mod node;
 mod owners;
 mod placing;
 mod plan;
-mod second_writer;
 mod terms;
 mod top;
+mod workers;
 mod writer;
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
 use tokio::io::BufReader;
 
 use super::compression::Decompressing;
 use super::messages::{Form, QueryError, in_thread, receive_list, send_list};
 use super::side;
+use crate::folder::attributes::Omitted;
 use crate::folder::{Disk, IgnoreRules, is_absent};
-use crate::merge::{Entry, RelPath};
+use crate::merge::{RelPath, WallTime};
 use crate::peer::add_rules::pinned;
 use crate::peer::backup::link::Link;
+use crate::peer::changes::Item;
 use crate::peer::error::cannot;
-use crate::peer::past::size_of;
 use crate::peer::request::OTHER_RULES;
 use crate::peer::status::Progress;
 use listing::Listing;
@@ -48,12 +51,12 @@ pub(super) struct Restore<'a> {
     pub(super) progress: Option<Progress>,
 }
 
-/// Returns the versions that a restore of `selection` would use, without the directories above them.
-pub(super) async fn list(ssh: &mut Ssh, selection: &Selection) -> Result<Vec<(RelPath, Entry)>, QueryError> {
-    let mut versions = Listing::request(ssh, selection, Form::default()).await?.versions;
+/// Returns the entries that a restore of `selection` would use, without the directories above them.
+pub(super) async fn list(ssh: &mut Ssh, selection: &Selection) -> Result<Vec<(RelPath, Item)>, QueryError> {
+    // The special files come with the attributes.
+    let listing = Listing::request(ssh, selection, Form { with_attributes: true, compresses: false }).await?;
     listing::end_query(ssh).await?;
-    versions.retain(|(path, _)| !selection.path.is_below(path));
-    Ok(versions)
+    Ok(listing.into_items(&selection.path))
 }
 
 impl Restore<'_> {
@@ -65,8 +68,12 @@ impl Restore<'_> {
         mut report: impl FnMut(&RelPath, Outcome),
     ) -> Result<(), QueryError> {
         let Self { root, options, .. } = self;
-        let (mut versions, mut outdated) = (Vec::new(), BTreeSet::new());
-        let (mut mode, mut top, mut lacks_attributes) = (self.mode, None, false);
+        let mut versions = Vec::new();
+        let mut outdated = BTreeSet::new();
+        let mut mode = self.mode;
+        let mut top = None;
+        let mut top_time = None;
+        let mut lacks_attributes = false;
         // The last query stays open, because it can fetch any content.
         for (number, selection) in selections.iter().enumerate() {
             if number > 0 {
@@ -76,6 +83,9 @@ impl Restore<'_> {
             outdated.extend(listing.outdated.drain(..));
             lacks_attributes |= listing.list.is_none();
             mode = listing.list.as_ref().and_then(|list| list.mode).or(mode);
+            if selection.path.is_root() {
+                top_time = listing.list.as_ref().and_then(|list| list.time_of(&selection.path));
+            }
             top = listing.add_to(&mut versions, &selection.path, options)?.or(top);
         }
         if lacks_attributes && self.is_backup {
@@ -102,22 +112,30 @@ impl Restore<'_> {
         let uses_git = Link::of(root).iter().any(uses_git);
         let named = BTreeSet::from_iter(selections.iter().map(|selection| selection.path.clone()));
         let plan = move || Ok((plan::plan(disk.as_ref(), &named, versions, uses_git), disk));
-        let (Plan { jobs, other_rules }, disk) = in_thread(plan).await?;
-        match disk.filter(|_| !options.is_dry) {
-            None => {
-                listing::end_query(ssh).await?;
-                jobs.iter()
-                    .for_each(|job| report(&job.path, Outcome::Restored { kept: None, omitted: BTreeSet::new() }));
+        let (Plan { jobs, mut times, other_rules, devices }, disk) = in_thread(plan).await?;
+        if let Some(disk) = disk
+            && !options.is_dry
+        {
+            if let Some((change, mode)) = change_of_top.zip(mode) {
+                report(&RelPath::root(), Outcome::Omitted(change.restore(&disk, mode, top.as_ref())));
+                times.extend(top_time.map(|mtime| (RelPath::root(), mtime)));
             }
-            Some(disk) => {
-                if let Some((change, mode)) = change_of_top.zip(mode) {
-                    report(&RelPath::root(), Outcome::Omitted(change.restore(&disk, mode, top.as_ref())));
-                }
-                self.write(ssh, &disk, &jobs, &mut report).await?;
+            self.write(ssh, &disk, &jobs.into(), times, &mut report).await?;
+        } else {
+            listing::end_query(ssh).await?;
+            for job in &jobs {
+                report(&job.path, Outcome::Restored { kept: None, omitted: BTreeSet::new() });
             }
         }
-        other_rules.iter().for_each(|path| report(path, Outcome::Failed(OTHER_RULES.to_owned())));
-        outdated.iter().for_each(|path| report(path, Outcome::Failed(OUTDATED.to_owned())));
+        for path in &devices {
+            report(path, Outcome::LeftOut(Omitted::Device));
+        }
+        for path in &other_rules {
+            report(path, Outcome::Failed(OTHER_RULES.to_owned()));
+        }
+        for path in &outdated {
+            report(path, Outcome::Failed(OUTDATED.to_owned()));
+        }
         Ok(())
     }
 
@@ -125,7 +143,8 @@ impl Restore<'_> {
         self,
         ssh: &mut Ssh,
         disk: &Disk,
-        jobs: &[Job],
+        jobs: &Arc<[Job]>,
+        times: Vec<(RelPath, WallTime)>,
         report: impl FnMut(&RelPath, Outcome),
     ) -> Result<(), QueryError> {
         let (to, from) = (&mut ssh.input, &mut ssh.output.0);
@@ -133,13 +152,13 @@ impl Restore<'_> {
         let are_kept: Vec<bool> = receive_list(from).await?;
         let kept = jobs.iter().filter_map(Job::replaced).zip(are_kept).filter(|it| it.1).map(|it| it.0).collect();
         let needed = jobs.iter().filter(|job| job.needs_content());
-        send_list(to, needed.map(|job| (job.entry.content(), size_of(&job.entry)))).await?;
-        let mut writer = writer::Writer::new(disk, jobs, kept, self.progress, report);
+        send_list(to, needed.map(|job| (job.node.content(), job.node.size()))).await?;
+        let mut writer = writer::Writer::new(disk, jobs, times, kept, self.progress, report);
         if self.form.compresses {
             writer.run(&mut BufReader::with_capacity(256 << 10, Decompressing::new(from)?)).await?;
         } else {
             writer.run(from).await?;
         }
-        Ok(writer.flush().map_err(cannot("flush", self.root))?)
+        Ok(writer.finish().map_err(cannot("flush", self.root))?)
     }
 }

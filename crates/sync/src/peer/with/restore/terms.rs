@@ -30,7 +30,9 @@ pub enum Outcome {
         kept: Option<RelPath>,
         omitted: BTreeSet<Omitted>,
     },
-    /// Of the top directory, which has no version.
+    /// Of the top directory, which has no version, or of the time of a directory.
     Omitted(BTreeSet<Omitted>),
+    /// A special file was not created.
+    LeftOut(Omitted),
     Failed(String),
 }

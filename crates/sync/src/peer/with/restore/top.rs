@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use super::terms::Selection;
-use crate::folder::attributes::{Omitted, Wanted};
+use crate::folder::attributes::{Omitted, Wanted, is_root};
 use crate::folder::{Disk, FileSystem};
 use crate::merge::RelPath;
 use crate::peer::with::side;
@@ -34,6 +34,8 @@ impl Top {
     /// A disk without modes, or the directory of another user, must not stop the restore.
     pub(super) fn restore(self, disk: &Disk, mode: u32, wanted: Option<&Wanted>) -> BTreeSet<Omitted> {
         let root = RelPath::root();
+        // Another user could not fill it.
+        let mode = if is_root() { mode } else { mode | 0o500 };
         let applied = match (self, wanted) {
             (Self::Create, Some(wanted)) => disk.apply_to_directory(&root, mode, wanted),
             (Self::Create, None) => disk.set_mode(&root, mode).map(|()| BTreeSet::new()),
@@ -49,7 +51,7 @@ fn narrow(disk: &Disk, mode: u32, wanted: Option<&Wanted>) -> io::Result<BTreeSe
         Some(wanted) => disk.narrow_directory(&root, mode, wanted)?,
         None => disk.set_mode(&root, disk.stat(&root)?.mode & mode).map(|()| BTreeSet::new())?,
     };
-    let (stat, found) = disk.attributes(&root, false)?;
+    let (stat, found) = disk.attributes_of_root()?;
     let source = wanted.and_then(|wanted| wanted.attributes.as_deref());
     if source.is_some_and(|source| !source.acls().is_empty() && source.acls() != found.acls()) {
         tracing::info!("the target directory existed, so it does not get the source's ACL and its mode {mode:o}");

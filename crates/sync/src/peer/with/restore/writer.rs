@@ -1,19 +1,20 @@
 //! Receives the contents of a restore, and reports its jobs in their order.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
+use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
 
-use super::placing::{Directory, Temporary, name, temporary_name};
+use super::node::Node;
+use super::placing::{Directory, FIRST_WORKER, Temporary, temporary_name};
 use super::plan::{Job, Method};
-use super::second_writer::{Batch, MIN_FILES, NewFile, THREAD, Writing};
 use super::terms::Outcome;
+use super::workers::{Batch, Worker};
 use crate::folder::attributes::Omitted;
-use crate::folder::{Disk, FileSystem, Hasher, MAX_CHUNK, is_absent};
-use crate::merge::{ContentId, Entry, RelPath};
-use crate::peer::past::size_of;
+use crate::folder::{BackupDisk, Disk, FileSystem, Hasher, Kind, MAX_CHUNK, is_absent};
+use crate::merge::{ContentId, RelPath, WallTime};
 use crate::peer::status::{Amount, Progress};
 use crate::peer::with::messages::{LONG_TIMEOUT, ZEROS};
 use crate::sync::Flush;
@@ -21,25 +22,32 @@ use crate::sync::Flush;
 const LACKING: &str =
     "this version has expired in the other directory, or never arrived, or is damaged: try another --at";
 
-struct Placed {
-    /// The new name of a replaced version.
-    kept: Option<RelPath>,
-    omitted: BTreeSet<Omitted>,
-    /// That of the directory.
-    device: u64,
+enum Done {
+    Placed {
+        /// The new name of a replaced version.
+        kept: Option<RelPath>,
+        omitted: BTreeSet<Omitted>,
+        /// That of the directory.
+        device: u64,
+    },
+    /// The system or the disk has no such special files.
+    Rejected,
 }
 
 pub(super) struct Writer<'a, O: FnMut(&RelPath, Outcome)> {
     disk: &'a Disk,
-    jobs: &'a [Job],
+    jobs: &'a Arc<[Job]>,
     /// The local contents that the other directory has.
     kept: BTreeSet<(ContentId, u64)>,
-    /// The batch of the second writer, with its directory's device.
-    writing: Option<(Writing, u64)>,
-    /// By the number of the job. They are reported in that order, although two threads write.
-    results: BTreeMap<usize, io::Result<Placed>>,
-    /// The inodes of the files that get further names, by the number of their job.
-    inodes: BTreeMap<usize, u64>,
+    /// The oldest comes first.
+    workers: VecDeque<Worker>,
+    max_workers: usize,
+    /// By the number of the job. They are reported in that order, although several threads write.
+    results: BTreeMap<usize, io::Result<Done>>,
+    /// The inodes of the entries that get further names, by the number of their job. `None` for a rejected special file.
+    inodes: BTreeMap<usize, Option<u64>>,
+    /// The directories that get their time after the last job.
+    times: Vec<(RelPath, WallTime)>,
     reported: usize,
     restored: Vec<(&'a RelPath, u64)>,
     left: Amount,
@@ -50,70 +58,106 @@ pub(super) struct Writer<'a, O: FnMut(&RelPath, Outcome)> {
 impl<'a, O: FnMut(&RelPath, Outcome)> Writer<'a, O> {
     pub(super) fn new(
         disk: &'a Disk,
-        jobs: &'a [Job],
+        jobs: &'a Arc<[Job]>,
+        times: Vec<(RelPath, WallTime)>,
         kept: BTreeSet<(ContentId, u64)>,
         progress: Option<Progress>,
         output: O,
     ) -> Self {
         let mut left = Amount::default();
-        jobs.iter().filter(|job| job.needs_content()).for_each(|job| left.add_file(size_of(&job.entry).unwrap_or(0)));
-        let (results, inodes, restored) = Default::default();
-        Self { disk, jobs, kept, writing: None, results, inodes, reported: 0, restored, left, progress, output }
+        for job in jobs.iter().filter(|job| job.needs_content()) {
+            left.add_file(job.node.size());
+        }
+        Self {
+            disk,
+            jobs,
+            kept,
+            workers: VecDeque::new(),
+            // The further one keeps the cores busy while this thread waits for the oldest.
+            max_workers: disk.threads() + 1,
+            results: BTreeMap::new(),
+            inodes: BTreeMap::new(),
+            times,
+            reported: 0,
+            restored: Vec::new(),
+            left,
+            progress,
+            output,
+        }
     }
 
     pub(super) async fn run(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<()> {
-        let mut number = 0;
+        let jobs = self.jobs;
         self.advance(0, 0);
-        // A new directory has no leftovers.
-        let is_new = |job: &&Job| job.found.is_none() && job.entry.is_directory();
-        let mut clean = BTreeSet::from_iter(self.jobs.iter().filter(is_new).map(|job| job.path.clone()));
-        for jobs in self.jobs.chunk_by(|a, b| b.path.is_in(&a.path.parent().unwrap_or_default())) {
-            let directory = Directory::around(self.disk, &jobs[0].path);
-            directory.iter().filter(|directory| clean.insert(directory.path.clone())).for_each(Directory::clean);
-            let end = number + jobs.len();
-            while number < end {
-                if self.writing.as_ref().is_some_and(|(writing, _)| writing.is_finished()) {
-                    self.collect().await?;
+        // The directories without leftovers.
+        let mut clean = BTreeSet::new();
+        let mut number = 0;
+        while let Some(first) = jobs.get(number) {
+            let parent = first.path.parent().unwrap_or_default();
+            let directory = Directory::around(self.disk, &first.path);
+            if let Ok(directory) = &directory
+                && clean.insert(parent.clone())
+            {
+                directory.clean();
+            }
+            while let Some(job) = jobs.get(number).filter(|job| job.path.is_in(&parent)) {
+                while self.workers.front().is_some_and(Worker::is_finished) {
+                    self.collect_oldest().await?;
                 }
                 self.report();
-                let small = self.jobs[number..end].iter().take_while(|job| job.is_small_and_new());
                 if let Ok(directory) = &directory
                     && directory.is_writable
-                    && self.writing.is_none()
-                    && small.take(MIN_FILES).count() == MIN_FILES
+                    && let Some(batch) = Batch::starting_at(jobs, number, &parent, !directory.may_lose_setgid)
                 {
-                    let mut batch = Batch::default();
-                    while let Some(job) =
-                        self.jobs[number..end].first().filter(|job| job.is_small_and_new() && !batch.is_full())
-                    {
-                        let (name, entry, size) =
-                            (name(job.path.name())?, job.entry.clone(), size_of(&job.entry).unwrap_or(0));
-                        batch.push(NewFile {
-                            number,
-                            name,
-                            entry,
-                            wanted: job.wanted.clone(),
-                            bytes: receive(from, size).await?,
-                        });
-                        self.advance(1, size);
-                        number += 1;
-                    }
-                    self.writing =
-                        Some((Writing::start(self.disk.open_below(&directory.path), batch), directory.device));
+                    number = batch.numbers.end;
+                    self.hand_over(from, directory, batch).await?;
                 } else {
+                    if job.found.is_none() && job.node.is_directory() {
+                        clean.insert(job.path.clone());
+                    }
                     self.place(from, &directory, number, true).await?;
                     number += 1;
                 }
             }
         }
-        self.collect().await?;
+        while !self.workers.is_empty() {
+            self.collect_oldest().await?;
+        }
         self.report();
         Ok(())
     }
 
     fn advance(&mut self, files: u64, bytes: u64) {
         self.left = Amount { files: self.left.files - files, bytes: self.left.bytes.saturating_sub(bytes) };
-        self.progress.iter().for_each(|progress| progress(self.left));
+        if let Some(progress) = &self.progress {
+            progress(self.left);
+        }
+    }
+
+    /// Receives the contents of `batch`, and starts a worker for it.
+    async fn hand_over(
+        &mut self,
+        from: &mut (impl AsyncRead + Unpin),
+        directory: &Directory<'_>,
+        mut batch: Batch,
+    ) -> io::Result<()> {
+        let jobs = self.jobs;
+        for job in &jobs[batch.numbers.clone()] {
+            let mut content = Vec::new();
+            if job.needs_content() {
+                let size = job.node.size();
+                content.reserve_exact(size as usize);
+                while read_piece(from, size - content.len() as u64, &mut content).await? {}
+                self.advance(1, size);
+            }
+            batch.contents.push(content);
+        }
+        if self.workers.len() >= self.max_workers {
+            self.collect_oldest().await?;
+        }
+        let temp = temporary_name(FIRST_WORKER + batch.numbers.start);
+        self.workers.push_back(Worker::start(directory, temp, jobs, batch));
+        Ok(())
     }
 
     /// `is_arriving` is false for a content that was received before.
@@ -131,65 +175,110 @@ impl<'a, O: FnMut(&RelPath, Outcome)> Writer<'a, O> {
             temp = download(from, temp, job, |bytes| self.advance(0, share * bytes)).await?;
             self.advance(share, 0);
         }
-        let is_dispensable = job.replaced().is_some_and(|replaced| self.kept.contains(&replaced));
-        let placed = temp.and_then(|mut temp| {
-            if let Method::Link(first) = job.method {
-                let path = &self.jobs[first].path;
-                let inode = self
-                    .inodes
-                    .get(&first)
-                    .ok_or_else(|| io::Error::other(format!("its other name {path} was not restored")))?;
-                temp.link(job, path, *inode)?;
-            }
-            let inode = (job.method == Method::DownloadFirstName).then(|| temp.inode()).transpose()?;
-            let kept = temp.place(job, is_dispensable)?;
-            self.inodes.extend(inode.map(|inode| (number, inode)));
-            Ok(Placed { kept, omitted: std::mem::take(&mut temp.omitted), device: temp.directory.device })
-        });
-        self.results.insert(number, placed);
+        let done = temp.and_then(|temp| self.finish_job(temp, number));
+        self.results.insert(number, done);
         Ok(())
     }
 
-    /// Waits for the second writer, and places the files that it has left.
-    async fn collect(&mut self) -> io::Result<()> {
-        let Some((mut writing, device)) = self.writing.take() else { return Ok(()) };
-        let mut directory = None;
-        for (NewFile { number, bytes, .. }, written) in writing.finish() {
-            if let Some(omitted) = written {
-                self.results.insert(*number, Ok(Placed { kept: None, omitted, device }));
+    /// `temp` has the content, if the job needs one.
+    fn finish_job(&mut self, mut temp: Temporary<'_>, number: usize) -> io::Result<Done> {
+        let job = &self.jobs[number];
+        if let Method::Link(first) = job.method {
+            let path = &self.jobs[first].path;
+            match self.inodes.get(&first) {
+                Some(Some(inode)) => temp.link(job, path, *inode)?,
+                Some(None) => return Ok(Done::Rejected),
+                None => return Err(io::Error::other(format!("its other name {path} was not restored"))),
+            }
+        } else if matches!(job.node, Node::Symlink { .. } | Node::Special { .. }) && !temp.make_unopenable(job)? {
+            self.inodes.insert(number, None);
+            return Ok(Done::Rejected);
+        }
+        let inode = (job.method == Method::FirstName).then(|| temp.inode()).transpose()?;
+        let is_dispensable = job.replaced().is_some_and(|replaced| self.kept.contains(&replaced));
+        let kept = temp.place(job, is_dispensable)?;
+        if inode.is_some() {
+            self.inodes.insert(number, inode);
+        }
+        if let Node::Directory { mtime: Some(mtime), .. } = job.node {
+            self.times.push((job.path.clone(), mtime));
+        }
+        Ok(Done::Placed { kept, omitted: std::mem::take(&mut temp.omitted), device: temp.directory.device })
+    }
+
+    /// Waits for `worker`, and takes its results. Returns the numbers of the jobs that it has left.
+    fn take_results(&mut self, worker: &mut Worker) -> Vec<usize> {
+        let mut left = Vec::new();
+        for (number, written) in worker.finish() {
+            if let Some(written) = written {
+                let done = written.map(|omitted| Done::Placed { kept: None, omitted, device: worker.device });
+                self.results.insert(number, done);
             } else {
-                let directory = directory.get_or_insert_with(|| Directory::around(self.disk, &self.jobs[*number].path));
-                // Another process may have made the directory read-only meanwhile.
-                if let Ok(directory) = directory {
-                    directory.remove(&temporary_name(THREAD)?);
-                }
-                let pieces = [&(bytes.len() as u32).to_be_bytes()[..], bytes, &[0; 4]].concat();
-                self.place(&mut &pieces[..], directory, *number, false).await?;
+                left.push(number);
+            }
+        }
+        left
+    }
+
+    /// Waits for the oldest worker, and does the jobs that it has left.
+    async fn collect_oldest(&mut self) -> io::Result<()> {
+        let Some(mut worker) = self.workers.pop_front() else { return Ok(()) };
+        let jobs = self.jobs;
+        let left = self.take_results(&mut worker);
+        let are_siblings = |a: &usize, b: &usize| jobs[*b].path.is_in(&jobs[*a].path.parent().unwrap_or_default());
+        for siblings in left.chunk_by(are_siblings) {
+            let directory = Directory::around(self.disk, &jobs[siblings[0]].path);
+            // Another process may have made the directory read-only meanwhile.
+            if let Ok(directory) = &directory {
+                directory.remove(&worker.temp);
+            }
+            for &number in siblings {
+                let content = worker.batch.content(number);
+                let pieces = [&(content.len() as u32).to_be_bytes()[..], content, &[0; 4]].concat();
+                self.place(&mut &pieces[..], &directory, number, false).await?;
             }
         }
         Ok(())
     }
 
     fn report(&mut self) {
-        while let Some(placed) = self.results.remove(&self.reported) {
-            let path = &self.jobs[self.reported].path;
-            match placed {
-                Ok(Placed { kept, omitted, device }) => {
+        let jobs = self.jobs;
+        while let Some(done) = self.results.remove(&self.reported) {
+            let path = &jobs[self.reported].path;
+            let outcome = match done {
+                Ok(Done::Placed { kept, omitted, device }) => {
                     self.restored.push((path, device));
-                    (self.output)(path, Outcome::Restored { kept, omitted });
+                    Outcome::Restored { kept, omitted }
                 }
-                Err(error) => (self.output)(path, Outcome::Failed(error.to_string())),
-            }
+                Ok(Done::Rejected) => Outcome::LeftOut(Omitted::SpecialFile),
+                Err(error) => Outcome::Failed(error.to_string()),
+            };
+            (self.output)(path, outcome);
             self.reported += 1;
         }
     }
 
-    /// Makes the restored paths durable.
-    pub(super) fn flush(&self) -> io::Result<()> {
+    /// Gives the directories their times, and makes all changes durable.
+    pub(super) fn finish(&mut self) -> io::Result<()> {
+        let mut timed = Vec::new();
+        for (path, mtime) in &self.times {
+            let Ok(stat) = self.disk.stat(path) else { continue };
+            if stat.kind != Kind::Directory || stat.mtime == *mtime {
+                continue;
+            }
+            match self.disk.set_mtime(path, *mtime) {
+                Ok(()) => timed.push((path, stat.device)),
+                Err(_) => (self.output)(path, Outcome::Omitted([Omitted::Time].into())),
+            }
+        }
+        // The flush of a whole file system can come at any of these calls, so all changes must be made before them.
         let mut flush = Flush::new(self.disk);
         for (path, device) in &self.restored {
             flush.add_entry(*device, path)?;
             flush.add_name(*device, path)?;
+        }
+        for (path, device) in timed {
+            flush.add_entry(device, path)?;
         }
         let is_fatal = |error: &io::Error| !is_absent(error) && error.kind() != io::ErrorKind::PermissionDenied;
         flush.finish()?.into_values().find(is_fatal).map_or(Ok(()), Err)
@@ -199,9 +288,8 @@ impl<'a, O: FnMut(&RelPath, Outcome)> Writer<'a, O> {
 /// After a signal or a lost connection, the user must still learn of each file that was written.
 impl<O: FnMut(&RelPath, Outcome)> Drop for Writer<'_, O> {
     fn drop(&mut self) {
-        if let Some((mut writing, device)) = self.writing.take() {
-            let written = writing.finish().filter_map(|(file, omitted)| Some((file.number, omitted?)));
-            self.results.extend(written.map(|(number, omitted)| (number, Ok(Placed { kept: None, omitted, device }))));
+        while let Some(mut worker) = self.workers.pop_front() {
+            self.take_results(&mut worker);
         }
         while let Some(number) = self.results.keys().next() {
             self.reported = *number;
@@ -210,28 +298,22 @@ impl<O: FnMut(&RelPath, Outcome)> Drop for Writer<'_, O> {
     }
 }
 
-/// Reads the next piece of a content of which `left` bytes remain. Returns false at its end.
-async fn read_piece(from: &mut (impl AsyncRead + Unpin), left: u64, piece: &mut Vec<u8>) -> io::Result<bool> {
-    let head @ 1.. = timeout(LONG_TIMEOUT, from.read_u32()).await?? else { return Ok(false) };
-    let length = head & !ZEROS;
-    if !(1..=MAX_CHUNK).contains(&length) || u64::from(length) > left {
-        return Err(io::ErrorKind::InvalidData.into());
-    }
-    piece.resize(length as usize, 0);
-    if head & ZEROS == 0 {
-        timeout(LONG_TIMEOUT, from.read_exact(piece)).await??;
-    } else {
-        piece.fill(0);
-    }
-    Ok(true)
-}
-
-async fn receive(from: &mut (impl AsyncRead + Unpin), size: u64) -> io::Result<Vec<u8>> {
-    let (mut bytes, mut piece) = (Vec::new(), Vec::new());
-    while read_piece(from, size - bytes.len() as u64, &mut piece).await? {
-        bytes.append(&mut piece);
-    }
-    Ok(bytes)
+/// Appends the next piece of a content, of which `left` bytes remain, to `bytes`. Returns false at its end.
+async fn read_piece(from: &mut (impl AsyncRead + Unpin), left: u64, bytes: &mut Vec<u8>) -> io::Result<bool> {
+    let read = async {
+        let head @ 1.. = from.read_u32().await? else { return Ok(false) };
+        let length = head & !ZEROS;
+        if !(1..=MAX_CHUNK).contains(&length) || u64::from(length) > left {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        let start = bytes.len();
+        bytes.resize(start + length as usize, 0);
+        if head & ZEROS == 0 {
+            from.read_exact(&mut bytes[start..]).await?;
+        }
+        Ok(true)
+    };
+    timeout(LONG_TIMEOUT, read).await?
 }
 
 /// Reads one content to its end, even if it cannot be written. The outer error is that of the connection.
@@ -241,21 +323,26 @@ async fn download<'a>(
     job: &Job,
     mut on_bytes: impl FnMut(u64),
 ) -> io::Result<io::Result<Temporary<'a>>> {
-    let Entry::File { content, size, .. } = job.entry else { return Ok(temp) };
+    let Node::File { content, size, .. } = job.node else { return Ok(temp) };
     let mut open = temp.and_then(|mut temp| Ok((temp.create()?, temp)));
-    let (mut hasher, mut piece, mut offset) = (Hasher::new(size), Vec::new(), 0);
+    let mut hasher = Hasher::new(size);
+    let mut piece = Vec::new();
+    let mut offset = 0;
+    let mut ends_in_hole = false;
     while read_piece(from, size - offset, &mut piece).await? {
         hasher.update(&piece);
-        if piece.iter().any(|byte| *byte != 0) {
+        ends_in_hole = piece.iter().all(|byte| *byte == 0);
+        if !ends_in_hole {
             open = open
                 .and_then(|(file, temp)| temp.directory.disk.write_at(&file, &piece, offset).map(|()| (file, temp)));
         }
         offset += piece.len() as u64;
         on_bytes(piece.len() as u64);
+        piece.clear();
     }
     Ok(open.and_then(|(file, mut temp)| {
         hasher.finish().filter(|manifest| manifest.content() == content).ok_or_else(|| io::Error::other(LACKING))?;
-        if piece.iter().all(|byte| *byte == 0) {
+        if ends_in_hole {
             temp.directory.disk.set_len(&file, size)?;
         }
         temp.finish(&file, job).map(|()| temp)
