@@ -23,6 +23,12 @@ pub struct Omission {
     paths: Vec<String>,
 }
 
+impl Omission {
+    pub(crate) fn first_path(&self) -> Option<&String> {
+        self.paths.first()
+    }
+}
+
 impl fmt::Display for Omission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.paths.join(", "))?;
@@ -41,6 +47,9 @@ pub struct Omissions {
 }
 
 impl Omissions {
+    /// Stands for the rule by which a run skips its own backup.
+    pub(crate) const OWN_TARGET: &str = "no backup contains itself";
+
     pub(crate) fn add(&mut self, path: &RelPath, rule: &str, file: &str) {
         let find = |rule: &str, file: &str| self.by_rule.iter().position(|it| it.rule == rule && it.file == file);
         let (mut rule, mut file) = (shortened(rule), shortened(file));
@@ -53,7 +62,10 @@ impl Omissions {
         }
         let Omission { count, paths, .. } = &mut self.by_rule[at];
         *count = count.saturating_add(1);
-        paths.extend((paths.len() < MAX_EXAMPLES).then(|| shortened(&path.to_string()).to_owned()));
+        // The threads of a walk add paths in any order, but equal runs must have equal examples.
+        let path = shortened(&path.to_string()).to_owned();
+        paths.insert(paths.partition_point(|other| *other < path), path);
+        paths.truncate(MAX_EXAMPLES);
     }
 }
 

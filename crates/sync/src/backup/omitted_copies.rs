@@ -22,8 +22,11 @@ impl OmittedCopies {
     /// `rule` is the one that ignores the original.
     pub(crate) fn add(&mut self, path: &RelPath, rule: &str) {
         self.count += 1;
-        if self.named.len() < MAX_NAMED {
-            self.named.push((path.clone(), rule_for(path, rule)));
+        // The threads of a walk add paths in any order.
+        let position = self.named.partition_point(|(other, _)| other < path);
+        if position < MAX_NAMED {
+            self.named.insert(position, (path.clone(), rule_for(path, rule)));
+            self.named.truncate(MAX_NAMED);
         }
     }
 

@@ -1,34 +1,28 @@
 //! The source's side of a run.
+//!
+//! A run has rounds. Each one lists the source (`walk`), finds what the backup lacks (`compare`), and sends it (`send`, `upload`). Later
+//! rounds list only the directories that have changed meanwhile, and so follow the files that move (`doubts`). The `deletions` come last,
+//! if the `guard` allows them.
+//!
+//! The `view` of the last walk is kept in the `cache`, with its files in `blocks` of `item`s, so that the next run reads only what has
+//! changed. `admission` applies the ignore rules, and `inspect` serves a dry run.
 
-use std::io;
+mod admission;
+mod blocks;
+pub mod cache;
+mod compare;
+mod deletions;
+mod doubts;
+mod guard;
+mod inspect;
+mod item;
+mod progress;
+mod rounds;
+mod send;
+mod upload;
+mod view;
+mod walk;
 
-use super::catalog::Report;
-use super::destination::Destination;
-use crate::folder::BackupDisk;
-use crate::merge::{RelPath, WallTime};
-
-/// The choices of one run.
-#[derive(Default)]
-pub(crate) struct Options<'a> {
-    /// The pinned rules.
-    pub(crate) rules: &'a [String],
-    pub(crate) yes_delete: Option<usize>,
-    pub(crate) lacks_guard: bool,
-}
-
-pub(crate) struct Outcome {
-    pub(crate) report: Report,
-    /// The paths that the run lacks, or has in an earlier state, each with the reason.
-    pub(crate) skipped: Vec<(RelPath, String)>,
-    pub(crate) warnings: Vec<String>,
-    pub(crate) time: WallTime,
-}
-
-/// Makes one run without a question. The private paths of `disk` lead to the cache, and `.sync` exists there.
-pub(crate) fn back_up<D: BackupDisk>(
-    _disk: &D,
-    _destination: &dyn Destination,
-    _options: &Options<'_>,
-) -> io::Result<Outcome> {
-    todo!() // STUB
-}
+pub(crate) use inspect::{Pair, Shape};
+pub(crate) use progress::Step;
+pub(crate) use rounds::{Options, Outcome, Source, back_up};

@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use super::editors::{self, NAMELESS};
 use super::matching::IgnoreRules;
+use super::text;
 use crate::merge::RelPath;
 
 impl IgnoreRules {
@@ -19,6 +20,21 @@ impl IgnoreRules {
             rules
         });
         RULES.is_ignored(path, false)
+    }
+
+    /// Returns the rules of a `.sync/ignore` that no directory has by default, or `None` if there are none.
+    pub(crate) fn beyond_defaults(text: &[u8]) -> Option<Self> {
+        let is_default = |line: &[u8]| {
+            Self::DEFAULTS.lines().chain(NAMELESS.iter().copied()).any(|default| default.as_bytes() == line)
+        };
+        let is_own = |line: &&[u8]| !line.is_empty() && !line.starts_with(b"#") && !is_default(line);
+        let own: Vec<_> = text::lines(text).filter(is_own).collect();
+        if own.iter().all(|line| line.starts_with(b"!")) {
+            return None;
+        }
+        let mut rules = Self::default();
+        rules.set_local(&own.join(&b'\n'));
+        Some(rules)
     }
 
     /// Returns true if a backup has `rule` by default.

@@ -1,7 +1,7 @@
 //! The state of the link to one backup, in the user's state directory.
 //!
-//! It is a `.sync` like any other, so a backup of the home directory leaves it out. If it is lost, the next run fetches the log from the
-//! backup, and reads all files of the source.
+//! It is a `.sync` like any other, so a backup of the home directory leaves it out. It is only a cache: if it is lost, the next run reads
+//! all files of the source.
 
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder};
@@ -13,16 +13,20 @@ use std::path::{Component, Path, PathBuf};
 use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
 
+use super::conversion::pending_forgets;
 use super::runs;
+use crate::backup::source::cache;
 use crate::folder::{Disk, FileSystem, is_absent};
 use crate::merge::{DeviceId, RelPath};
-use crate::peer::always_true::AlwaysTrue;
 use crate::peer::error::{Error, cannot};
 pub use crate::peer::home::Route;
 use crate::peer::home::{self, Home, read_json, write_json};
+use crate::peer::paths::{Name, path_of};
 
 const FILE: &str = "link.json";
-/// This empty file exists once the index has all files of the source, so that the guard against mass deletion covers them.
+/// The paths of `forget` that the backup has not erased yet, as lines of hexadecimal digits.
+const FORGOTTEN: &str = "forgotten";
+/// This empty file exists once a run has read all directories of the source, so that the cache knows its mount points.
 const SCANNED: &str = "scanned";
 
 /// Tells a directory from others.
@@ -61,16 +65,6 @@ pub struct Record {
     pub route: Route,
     /// The device of the backup, which tells a deleted one from an unmounted one.
     pub(in crate::peer) device: Option<u64>,
-    #[serde(skip_deserializing)]
-    records_runs: AlwaysTrue,
-    #[serde(skip_deserializing)]
-    keeps_attributes: AlwaysTrue,
-}
-
-impl Record {
-    pub(in crate::peer) const fn new(source: Source, route: Route, device: Option<u64>) -> Self {
-        Self { source, route, device, records_runs: AlwaysTrue, keeps_attributes: AlwaysTrue }
-    }
 }
 
 #[derive(Clone)]
@@ -133,51 +127,87 @@ impl Link {
     }
 
     pub(in crate::peer) fn has_scanned(&self, source: &Source) -> bool {
-        self.record.source.inode == source.inode && [SCANNED, "index"].iter().all(|name| self.home.file(name).exists())
+        self.record.source.inode == source.inode && [SCANNED, cache::FILE].iter().all(|name| self.home.file(name).exists())
     }
 
-    pub(super) fn mark_scanned(home: &Home) -> Result<(), Error> {
-        if home.file(SCANNED).exists() { Ok(()) } else { home::write(&home.file(SCANNED), b"") }
+    /// Makes the next run erase `path` from the backup.
+    pub fn forget(&self, path: &RelPath) -> Result<(), Error> {
+        let mut paths = stored_forgets(&self.home)?;
+        paths.push(path.clone());
+        store_forgets(&self.home, &paths)
     }
 
-    /// Removes the state. Its runs go to `heir`, and so does its log, which may have a `forget` that the backup lacks.
+    /// Returns the paths that the next run must erase. A link of 0.8.0 has them in its log.
+    pub(in crate::peer) fn forgotten(&self) -> Result<Vec<RelPath>, Error> {
+        Ok([stored_forgets(&self.home)?, pending_forgets(&self.home)].concat())
+    }
+
+    /// Notes that the backup has recorded a run which has erased the `forgotten` paths.
+    pub(in crate::peer) fn end_run(&self, forgotten: &[RelPath], has_read_all_directories: bool) -> Result<(), Error> {
+        if !forgotten.is_empty() {
+            let mut paths = stored_forgets(&self.home)?;
+            paths.retain(|path| !forgotten.contains(path));
+            store_forgets(&self.home, &paths)?;
+        }
+        if self.home.file("events.jsonl").exists() {
+            self.remove_log()?;
+        }
+        if has_read_all_directories && !self.home.file(SCANNED).exists() {
+            home::write(&self.home.file(SCANNED), b"")?;
+        }
+        Ok(())
+    }
+
+    /// Removes the log and the index of 0.8.0, which can be large.
+    fn remove_log(&self) -> Result<(), Error> {
+        let own = self.home.file("");
+        for entry in fs::read_dir(&own).map_err(cannot("read", &own))? {
+            let name = entry.map_err(cannot("read", &own))?.file_name();
+            let prefixes = ["events", "index", "checkpoint", "readings", "attributes", "at-rest"];
+            if prefixes.iter().any(|prefix| name.as_bytes().starts_with(prefix.as_bytes())) {
+                fs::remove_file(own.join(&name)).map_err(cannot("remove", &own.join(name)))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the state. Its runs go to `heir`, and so do the paths to forget.
     pub(in crate::peer) fn replace_by(&self, heir: &Home) -> Result<(), Error> {
         if heir.base == self.home.base {
             return Ok(());
         }
         let _ = fs::rename(self.home.file(runs::FILE), heir.file(runs::FILE)); // the backup has the original
-        if !heir.file("index").exists() {
-            copy_log(&self.home, heir, &[])?;
-        }
+        store_forgets(heir, &self.forgotten()?)?;
         self.remove()
+    }
+
+    /// Removes a state that no run has made a link. Returns false if it is one.
+    pub(in crate::peer) fn discard_if_unused(state: &Home) -> bool {
+        let is_unused = state.peers().is_ok_and(|peers| peers.is_empty());
+        if is_unused {
+            let _ = remove_all(&state.base); // the next attempt replaces it
+        }
+        is_unused
     }
 
     pub fn remove(&self) -> Result<(), Error> {
         remove_all(&self.home.base)
     }
+}
 
-    /// Returns the error to report instead of the damage to a link's log, after which the next run starts afresh.
-    pub(in crate::peer) fn discard(home: &Home) -> Error {
-        let why = io::Error::other("its log was damaged, and is removed. Run the backup again");
-        remove_all(&home.base).err().unwrap_or_else(|| cannot("use the state in", &home.base)(why))
+fn stored_forgets(link: &Home) -> Result<Vec<RelPath>, Error> {
+    let file = link.file(FORGOTTEN);
+    match fs::read_to_string(&file) {
+        Err(error) if is_absent(&error) => Ok(Vec::new()),
+        text => text
+            .and_then(|text| text.lines().map(|line| path_of(line).map_err(io::Error::other)).collect())
+            .map_err(cannot("read", &file)),
     }
 }
 
-/// Copies the log and the index that 0.4.0 has kept in the source, so that no file is read again, and no `forget` is lost.
-pub(in crate::peer) fn adopt(own: &Home, state: &Home) -> Result<(), Error> {
-    copy_log(own, state, &["index", "rules"])
-}
-
-fn copy_log(from: &Home, to: &Home, further_files: &[&str]) -> Result<(), Error> {
-    let from = from.file("");
-    for entry in fs::read_dir(&from).map_err(cannot("read", &from))? {
-        let name = entry.map_err(cannot("read", &from))?.file_name();
-        if name.as_bytes().starts_with(b"events") || further_files.iter().any(|file| name == *file) {
-            let bytes = fs::read(from.join(&name)).map_err(cannot("read", &from))?;
-            home::write(&to.file("").join(name), &bytes)?;
-        }
-    }
-    Ok(())
+fn store_forgets(link: &Home, paths: &[RelPath]) -> Result<(), Error> {
+    let lines: String = paths.iter().map(|path| String::from(Name(path.clone())) + "\n").collect();
+    home::write(&link.file(FORGOTTEN), lines.as_bytes())
 }
 
 fn remove_all(base: &Path) -> Result<(), Error> {

@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::folder::IgnoreRules;
-use crate::merge::{Entry, RelPath, WallTime};
-use crate::peer::survey::{Survey, UNREAD};
+use crate::backup::source::{Pair, Shape};
+use crate::merge::{RelPath, WallTime};
 
 /// A renamed file is neither `lacking`, `changed` nor `added`.
 #[derive(Clone, Default)]
@@ -30,62 +29,116 @@ pub(super) struct Coverage {
 }
 
 impl Coverage {
-    pub(super) fn of(source: &Survey, backup: &Survey, rules: &IgnoreRules, last_run: Option<WallTime>) -> Self {
-        let on_disk = |path: &RelPath| source.paths.get(path)?.on_disk();
-        let backed_up = |path: &RelPath| backup.paths.get(path)?.logged();
-        let mut new = BTreeMap::<_, usize>::new();
-        let is_new = |path: &&RelPath| backed_up(path).and_then(stamp).is_none();
-        for found in source.paths.keys().filter(is_new).filter_map(|path| stamp(on_disk(path)?)) {
-            *new.entry(found).or_default() += 1;
-        }
-        let stored: BTreeSet<_> = backup.paths.values().filter_map(|state| stamp(state.logged()?)).collect();
-        let mut coverage = Self::default();
-        let (mut by_directory, mut by_missing) = (BTreeMap::<_, usize>::new(), BTreeMap::<_, usize>::new());
-        for path in backup.paths.keys().filter(|path| !rules.is_ignored(path, false)) {
-            let Some(before) = backed_up(path).and_then(stamp) else { continue };
-            coverage.files += 1;
-            if let Some(found) = on_disk(path).and_then(stamp) {
-                let is_recent = source.paths[path].ctime.zip(last_run).map(|(ctime, run)| ctime >= run);
-                let contents = [on_disk(path), backed_up(path)].map(|entry| entry.and_then(Entry::content));
-                if found == before && (contents[0] == contents[1] || contents.contains(&Some(UNREAD))) {
-                    coverage.copied += usize::from(is_recent == Some(true));
-                } else {
-                    coverage.changed += 1;
-                    coverage.names_other_machine |= matches!(path.name(), b"hostname" | b"machine-id")
-                        && path.parent().is_some_and(|parent| parent.is_root() || parent.name() == b"etc");
-                    // A file keeps its ctime if its directory takes the name of another.
-                    let may_be_moved = found != before && stored.contains(&found);
-                    coverage.diverged += usize::from(is_recent == Some(false) && !may_be_moved);
-                }
-            } else if let Some(count @ 1..) = new.get_mut(&before) {
-                *count -= 1;
-            } else {
-                coverage.lacking += 1;
-                *by_directory.entry(path.ancestors().find(|at| on_disk(at).is_some())).or_default() += 1;
-                let top = path.ancestors().take_while(|at| *at != RelPath::root() && on_disk(at).is_none()).last();
-                *by_missing.entry(top.unwrap_or_else(|| path.clone())).or_default() += 1;
-            }
-        }
-        let is_empty = |directory: &RelPath| {
-            let mut below = source.paths.range(directory..).skip(1).take_while(|(path, _)| path.is_below(directory));
-            below.all(|(_, state)| state.on_disk().is_none())
-        };
-        coverage.emptied = by_directory.into_iter().filter_map(|(at, count)| Some((count, at.filter(is_empty)?))).max();
-        coverage.missing = by_missing.into_iter().map(|(at, count)| (count, at)).max();
-        if let Some(parent) = coverage.missing.as_ref().and_then(|(_, path)| path.parent()) {
-            let is_beside = |at: RelPath| at.parent().as_ref() == Some(&parent) && backed_up(&at).is_none();
-            let files = source.paths.keys().filter(|path| on_disk(path).and_then(stamp).is_some());
-            coverage.replacing = files.filter(|path| path.ancestors().any(is_beside)).count();
-        }
-        Self { added: new.values().sum(), ..coverage }
-    }
-
     /// Returns the number of stored files that the source has unchanged.
     pub(super) const fn matching(&self) -> usize {
         self.files - self.lacking - self.changed
     }
 }
 
-const fn stamp(entry: &Entry) -> Option<(u64, WallTime)> {
-    if let Entry::File { size, mtime, .. } = *entry { Some((size, mtime)) } else { None }
+/// Counts a [`Coverage`] from the paths of both sides. Each directory must come before its entries.
+#[derive(Default)]
+pub(super) struct Counter {
+    coverage: Coverage,
+    last_run: Option<WallTime>,
+    /// The stamps of the files that only the source has, with their numbers, and those of all files in the backup.
+    new: BTreeMap<Stamp, usize>,
+    stored: Vec<Stamp>,
+    /// The files that only the backup has, each with the highest path above it that the source lacks.
+    lacking: Vec<(Stamp, RelPath)>,
+    /// The changed files whose ctime precedes the last run, each with true if it has another stamp than in the backup.
+    older: Vec<(Stamp, bool)>,
+    /// For each directory that only one side has, the highest such directory above it.
+    tops: BTreeMap<RelPath, RelPath>,
+    /// The number of files in the highest new directories.
+    in_new_directories: BTreeMap<RelPath, usize>,
+    empty_directories: BTreeSet<RelPath>,
+}
+
+/// The size and the date of a file.
+type Stamp = (u64, WallTime);
+
+impl Counter {
+    pub(super) fn new(last_run: Option<WallTime>) -> Self {
+        Self { last_run, ..Self::default() }
+    }
+
+    pub(super) fn add(&mut self, &Pair { path, here, there, is_ignored }: &Pair<'_>) {
+        let before = there.and_then(|entry| Some((entry.size()?, entry.mtime)));
+        self.stored.extend(before);
+        if is_ignored {
+            return;
+        }
+        self.coverage.files += usize::from(before.is_some());
+        let top_above = path.parent().and_then(|parent| self.tops.get(&parent)).cloned();
+        let top = || top_above.clone().unwrap_or_else(|| path.clone());
+        let was_directory = there.is_some_and(|entry| entry.listing().is_some());
+        match here.map(|seen| (seen, seen.shape)) {
+            Some((seen, Shape::File { size, ctime })) => {
+                let found = (size, seen.mtime);
+                match before {
+                    Some(before) => self.add_common_file(path, before, found, ctime, seen.is_alike),
+                    None => *self.new.entry(found).or_default() += 1,
+                }
+                if let Some(top) = top_above {
+                    *self.in_new_directories.entry(top).or_default() += 1;
+                }
+                return;
+            }
+            Some((_, Shape::Directory { is_empty })) => {
+                if !was_directory {
+                    self.tops.insert(path.clone(), top());
+                } else if is_empty {
+                    self.empty_directories.insert(path.clone());
+                }
+            }
+            None if was_directory => drop(self.tops.insert(path.clone(), top())),
+            Some((_, Shape::Other)) | None => {}
+        }
+        self.lacking.extend(before.map(|before| (before, top())));
+    }
+
+    fn add_common_file(&mut self, path: &RelPath, before: Stamp, found: Stamp, ctime: WallTime, is_alike: bool) {
+        let is_recent = self.last_run.map(|run| ctime >= run);
+        if found == before && is_alike {
+            self.coverage.copied += usize::from(is_recent == Some(true));
+            return;
+        }
+        self.coverage.changed += 1;
+        self.coverage.names_other_machine |= matches!(path.name(), b"hostname" | b"machine-id")
+            && path.parent().is_some_and(|parent| parent.is_root() || parent.name() == b"etc");
+        if is_recent == Some(false) {
+            self.older.push((found, found != before));
+        }
+    }
+
+    pub(super) fn finish(mut self) -> Coverage {
+        let mut coverage = self.coverage;
+        self.stored.sort_unstable();
+        // A file keeps its ctime if its directory takes the name of another.
+        let may_be_moved = |(stamp, is_other): &&(Stamp, bool)| *is_other && self.stored.binary_search(stamp).is_ok();
+        coverage.diverged = self.older.len() - self.older.iter().filter(may_be_moved).count();
+
+        let mut by_top = BTreeMap::<_, usize>::new();
+        for (stamp, top) in self.lacking {
+            match self.new.get_mut(&stamp) {
+                Some(renamed @ 1..) => *renamed -= 1,
+                Some(0) | None => *by_top.entry(top).or_default() += 1,
+            }
+        }
+        let mut by_empty_directory = BTreeMap::<_, usize>::new();
+        for (top, count) in &by_top {
+            if let Some(parent) = top.parent().filter(|parent| self.empty_directories.contains(parent)) {
+                *by_empty_directory.entry(parent).or_default() += count;
+            }
+        }
+        coverage.lacking = by_top.values().sum();
+        coverage.added = self.new.values().sum();
+        coverage.emptied = by_empty_directory.into_iter().map(|(path, count)| (count, path)).max();
+        coverage.missing = by_top.into_iter().map(|(path, count)| (count, path)).max();
+        if let Some((_, missing)) = &coverage.missing {
+            let beside = self.in_new_directories.iter().filter(|(path, _)| path.parent() == missing.parent());
+            coverage.replacing = beside.map(|(_, files)| files).sum();
+        }
+        coverage
+    }
 }

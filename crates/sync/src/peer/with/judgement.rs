@@ -9,10 +9,8 @@ const MANY_FILES: usize = 10;
 /// How the source relates to the target, by their ids and places.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Standing {
-    /// The link has its index, so the engine notices a mass deletion.
+    /// The link has made the last run, so its cache shows an unmounted disk, and the guard judges the deletions.
     Indexed,
-    /// 0.4.0 has left that index in the source.
-    IndexedInside,
     /// The backup belongs to its place. But the state is lost, or another directory is at that place, such as a snapshot or a bare
     /// mount point.
     Expected,
@@ -77,7 +75,7 @@ pub(super) fn judge(facts: &Facts, coverage: Option<&Coverage>) -> Verdict {
     if !facts.source_exists || facts.source_is_empty && !may_be_empty {
         return Verdict::RefuseEmpty;
     }
-    let has_index = matches!(standing, Standing::Indexed | Standing::IndexedInside);
+    let has_index = standing == Standing::Indexed;
     if has_index && !facts.looks_restored || facts.target_is_empty {
         return Verdict::Accept { is_first_meeting: false, doubt: None };
     }
@@ -94,7 +92,7 @@ pub(super) fn judge(facts: &Facts, coverage: Option<&Coverage>) -> Verdict {
     let is_first_meeting = !standing.is_known() && !continues;
     let lacks_many = lacking >= MANY_FILES && 3 * lacking > files;
     let is_copy = facts.is_same_directory == Some(false) || 2 * copied > coverage.matching();
-    // With an index, refusals are left to the engine.
+    // With a cache, refusals are left to the guard against mass deletions.
     if !facts.has_guard || yes_delete >= Some(lacking) || has_index && (lacks_many || !is_copy) {
         return Verdict::Accept { is_first_meeting, doubt: None };
     }
@@ -128,7 +126,7 @@ pub(super) fn judge(facts: &Facts, coverage: Option<&Coverage>) -> Verdict {
 
 #[cfg(test)]
 mod tests {
-    use super::Standing::{Expected, Indexed, IndexedInside, New, OtherHost};
+    use super::Standing::{Expected, Indexed, New, OtherHost};
     use super::*;
 
     const SAME: Facts = Facts {
@@ -185,14 +183,13 @@ mod tests {
     fn source_without_comparison_is_judged_by_its_facts() {
         for (name, facts, expected) in [
             ("index", Facts { standing: Indexed, ..SAME }, "go"),
-            ("index of 0.4.0", Facts { standing: IndexedInside, ..UNIDENTIFIED }, "go"),
             ("first run", Facts { standing: New, target_is_empty: true, ..EMPTY }, "go"),
             ("index, and new files", REWRITTEN, "compare"),
             ("lost cache", SAME, "compare"),
             ("missing", Facts { standing: Indexed, source_exists: false, yes_delete: Some(9), ..EMPTY }, "empty"),
             ("bare mount point", EMPTY, "empty"),
             ("bare mount point, preferred", Facts { standing: New, has_preference: true, ..EMPTY }, "empty"),
-            ("emptied, for the engine", Facts { standing: Indexed, ..EMPTY }, "go"),
+            ("emptied, for the guard", Facts { standing: Indexed, ..EMPTY }, "go"),
             ("emptied and confirmed", Facts { yes_delete: Some(9), ..EMPTY }, "compare"),
         ] {
             assert_eq!(outcome(&judge(&facts, None)), expected, "{name}");
@@ -222,7 +219,7 @@ mod tests {
             ("restore without a directory", COPY, Coverage { missing: at(10), ..lacks(10, 999) }, "go, incomplete"),
             ("restore in place", SAME, Coverage { copied: 40, ..lacks(15, 55) }, "go, incomplete"),
             ("the same with an index", REWRITTEN, Coverage { copied: 1, ..lacks(2, 3) }, "go, incomplete"),
-            ("half copied, for the engine", REWRITTEN, Coverage { copied: 10, ..lacks(10, 20) }, "go"),
+            ("half copied, for the guard", REWRITTEN, Coverage { copied: 10, ..lacks(10, 20) }, "go"),
             ("edits and deletions", REWRITTEN, Coverage { changed: 40, emptied: at(15), ..lacks(15, 55) }, "go"),
             ("deleted directory", SAME, Coverage { missing: at(15), ..lacks(15, 55) }, "go"),
             ("deletions without identity", UNIDENTIFIED, lacks(15, 55), "go"),

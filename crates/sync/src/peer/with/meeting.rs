@@ -5,7 +5,6 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::coverage::Coverage;
 use super::messages::{Query, QueryError, in_thread, receive_list, send, send_list};
 use crate::folder::{Disk, FileSystem, IgnoreRules};
 use crate::merge::{ContentId, Entry, RelPath, WallTime};
@@ -31,7 +30,7 @@ impl Preference {
     }
 }
 
-type Decide = dyn Fn(&Meeting) -> Result<Answer, String> + Send + Sync;
+pub(super) type Decide = dyn Fn(&Meeting) -> Result<Answer, String> + Send + Sync;
 
 /// How a first meeting is decided.
 pub struct Terms {
@@ -58,10 +57,13 @@ pub struct Meeting {
     /// The directories that have a `.git` on both sides, unless the logs have events in common.
     repositories: Vec<RelPath>,
     changed_rules: Option<RelPath>,
-    pub(super) coverage: Coverage,
 }
 
 impl Meeting {
+    pub(super) const fn of_backup(actions: Vec<Action>) -> Self {
+        Self { actions, is_mutual: false, repositories: Vec::new(), changed_rules: None }
+    }
+
     /// Returns the actions that need a decision. They replace or delete a version which only one directory has had, or add a file to
     /// a repository, which may have deleted it.
     pub fn differences(&self, leaves_out_git: bool) -> impl Iterator<Item = &Action> {
@@ -131,22 +133,18 @@ fn is_git(path: &RelPath) -> bool {
     path.as_bytes().split(|byte| *byte == b'/').any(|name| name == b".git")
 }
 
-/// Compares `root` with the agent's directory. Both sides read their disks at the same time. `state` is that of a source.
+/// Compares `root` with the agent's directory. Both sides read their disks at the same time.
 pub(super) async fn meet(
     ssh: &mut Ssh,
     root: &Path,
-    (rules, state): (Vec<String>, Option<Home>),
+    rules: Vec<String>,
     [own_role, other_role]: [Role; 2],
     preferred: Option<Where>,
-    last_run: Option<WallTime>,
 ) -> Result<Meeting, QueryError> {
     let (to, from, root) = (&mut ssh.input, &mut ssh.output.0, root.to_owned());
     send(to, &Query::Compare { rules: rules.clone() }).await?;
     let (mut here, surveyor) = in_thread(move || {
-        let surveyor = match own_role {
-            Role::Source => Surveyor::of_source(&root, state.as_ref(), &rules)?,
-            Role::Peer | Role::Mirror => Surveyor::open(&root, &rules)?,
-        };
+        let surveyor = Surveyor::open(&root, &rules)?;
         Ok((surveyor.survey().map_err(cannot("read", &root))?, surveyor))
     })
     .await?;
@@ -160,10 +158,9 @@ pub(super) async fn meet(
 
     let (own_files, other_files) = (undecided(&here, &there), undecided(&there, &here));
     send_list(to, other_files.iter().cloned().map(Name)).await?;
-    let (here, own_rules, leaving) = in_thread(move || {
+    let (here, own_rules) = in_thread(move || {
         set_contents(&mut here, &own_files, own_files.iter().map(|file| surveyor.content(file)));
-        let leaving = if own_role == Role::Source { surveyor.logged_but_ignored() } else { Vec::new() };
-        Ok((here, surveyor.rules, leaving))
+        Ok((here, surveyor.rules))
     })
     .await?;
     set_contents(&mut there, &other_files, receive_list(from).await?);
@@ -175,8 +172,6 @@ pub(super) async fn meet(
     actions.retain(|_| are_ignored.next() != Some(true));
     let has_rules = |action: &&Action| !action.is_new && !own_rules.levels_of(&action.path).is_empty();
     let changed_rules = actions.iter().find(has_rules).map(|action| action.path.clone());
-    actions.extend(leaving.iter().map(|path| Action::new(path, Where::There, None)));
-    actions.sort_by(|a, b| a.path.cmp(&b.path));
     let are_strangers = here.tips.keys().all(|author| !there.tips.contains_key(author));
     let repositories = here
         .repositories
@@ -184,10 +179,8 @@ pub(super) async fn meet(
         .filter(|_| are_strangers)
         .filter_map(RelPath::parent)
         .collect();
-    // A run in the future says nothing about the age of a file.
-    let coverage = Coverage::of(&here, &there, &own_rules, last_run.filter(|time| *time <= wall_time()));
     let is_mutual = [own_role, other_role] == [Role::Peer; 2];
-    Ok(Meeting { actions, is_mutual, repositories, changed_rules, coverage })
+    Ok(Meeting { actions, is_mutual, repositories, changed_rules })
 }
 
 fn set_contents(survey: &mut Survey, files: &[RelPath], contents: impl IntoIterator<Item = ContentId>) {

@@ -30,7 +30,7 @@ pub use crate::folder::attributes::{Omitted, is_root};
 pub use error::PartnerError;
 pub use meeting::{Answer, Meeting, Preference, Terms};
 pub use messages::Settings;
-pub use partner::{AGENT, Partner, Unchanged, Verified};
+pub use partner::{AGENT, BackupEvent, BackupJob, BackupRun, Partner, Unchanged, Verified};
 pub use restore::{Outcome, Owners, RestoreOptions, Selection};
 pub use side::{Mismatch, check_new};
 pub use target::Target;

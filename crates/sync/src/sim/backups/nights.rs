@@ -316,7 +316,7 @@ impl Nights {
         if result.is_ok() && self.archive.last().map(|(number, _)| number) == previous {
             return Err("durability: a run has ended without a record".to_owned());
         }
-        let is_success = result.as_ref().is_ok_and(|outcome| outcome.report.is_complete);
+        let is_success = result.as_ref().is_ok_and(|outcome| outcome.report.as_ref().is_some_and(|it| it.is_complete));
         let can_store_all = !self.folds_case || lock(&self.user).collision().is_none();
         if is_faultless && (result.is_err() || (!is_success && events.actions == 0 && can_store_all)) {
             return Err(format!("liveness: a run without a fault fails: {ending}"));
