@@ -73,7 +73,8 @@ pub(super) async fn once(
 
     let mut partner = None;
     let attempts = async {
-        let partner = partner.insert(with::partner_of(run, target, &setup::config_of(run, true), true, &bar, output).await?);
+        let partner =
+            partner.insert(with::partner_of(run, target, &setup::config_of(run, true), true, &bar, output).await?);
         partner.back_up_and_reconnect(job).await.map_err(|error| with::failure(error, &run.dir))
     };
     let ended = mode.stop.run_until_cancelled(tokio::time::timeout(timeout, attempts)).await;
@@ -95,7 +96,9 @@ pub(super) async fn once(
     let done = match ended {
         None => return Ok(()),
         Some(Ok(done)) => done?,
-        Some(Err(_)) if partner.is_some_and(|it| it.has_reached_backup()) => return Err(Failure::new(Kind::Deadline, LATE)),
+        Some(Err(_)) if partner.is_some_and(|it| it.has_reached_backup()) => {
+            return Err(Failure::new(Kind::Deadline, LATE));
+        }
         Some(Err(_)) => return Err(Failure::new(Kind::Unreachable, format!("{target} was not reached in time"))),
     };
     check(&done, partner.as_ref().and_then(with::omitted_options))?;

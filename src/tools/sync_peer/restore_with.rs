@@ -19,7 +19,7 @@ use serde_json::json;
 
 use super::args::RemoteProgram;
 use super::progress::Bar;
-use super::synchronise::{self, KEEP_ALL};
+use super::setup::{self, KEEP_ALL};
 use super::with;
 use crate::command::batch::Batch;
 use crate::command::{Failure, Kind, Output};
@@ -37,7 +37,7 @@ impl RemoteProgram {
         output: &Output,
     ) -> Result<Partner, Failure> {
         let settings =
-            Settings::of(&synchronise::config(KEEP_ALL), true, Direction::ReceiveOnly, Vec::new(), Limits::default());
+            Settings::of(&setup::config(KEEP_ALL), true, Direction::ReceiveOnly, Vec::new(), Limits::default());
         let decide = Arc::new(|_: &_| Ok(Answer::default()));
         let terms = Terms { preference: None, is_interactive: false, decide, progress: bar.for_partner() };
         self.partner(dir, target, settings, terms, output).await

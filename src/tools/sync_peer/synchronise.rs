@@ -7,8 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use netbelt_sync::peer::Error;
-use netbelt_sync::peer::add_rules::{add_rules, is_in_work_tree, pinned, put_on_standby};
-use netbelt_sync::peer::backup::Gaps;
+use netbelt_sync::peer::add_rules::{add_rules, is_in_work_tree, put_on_standby};
 use netbelt_sync::peer::connect::{Connections, Miss};
 use netbelt_sync::peer::device_names::DeviceNames;
 use netbelt_sync::peer::discover::discover;
@@ -16,48 +15,28 @@ use netbelt_sync::peer::engine::{Config, Event};
 use netbelt_sync::peer::home::{Home, is_locked};
 use netbelt_sync::peer::rate::RateLimiter;
 use netbelt_sync::peer::status::SyncStatus;
-use netbelt_sync::peer::with::{Partner, Unchanged};
+use netbelt_sync::peer::with::Unchanged;
 use netbelt_sync::peer::worker::{Briefing, Worker, wait_until_all_blocked};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
-use tokio_util::sync::CancellationToken;
 
 use super::args::Run;
 use super::errors::{blocked_error, deadline_error, fail_if_skipped};
-use super::event_output::{EventPrinter, describe, leaving};
+use super::event_output::EventPrinter;
 use super::progress::Bar;
+use super::setup::{LATE, Mode, announce, config_of};
 use super::tally::Tally;
 use super::{advice, with};
 use crate::command::{Failure, Kind, OrFail, Output, escape, ready};
-use crate::sync::{Copies, Keep, Notice};
 use crate::tools::remedies::of_sync;
 use crate::tools::{bind_failure, resolve};
 use netbelt_base::tcp;
 use netbelt_base::threads;
 
-pub(super) const KEEP_ALL: Keep = Keep { age: Duration::MAX, bytes: u64::MAX };
-const LATE: &str = "timed out before everything was synchronised: raise --timeout";
 /// If no peer has connected after this time, a hint is logged.
 const NO_PEER_HINT_DELAY: Duration = Duration::from_secs(15);
-
-/// Returns the configuration of an engine without peers.
-pub(super) fn config(keep: Keep) -> Config {
-    Config {
-        rate: None,
-        keep,
-        copies: Copies::Existing,
-        yes_delete: None,
-        has_guard: true,
-        receives_only: None,
-        compresses: false,
-        expects_peer: false,
-        verifies_peers: false,
-        describe,
-        explain: |error| of_sync(error).to_string(),
-    }
-}
 
 pub(super) async fn listen(addr: &str) -> Result<(TcpListener, SocketAddr), Failure> {
     let mut addrs = resolve(addr).await?;
@@ -69,19 +48,6 @@ pub(super) async fn listen(addr: &str) -> Result<(TcpListener, SocketAddr), Fail
     }
     let listener = tcp::bind(addr, &addrs).map_err(bind_failure)?;
     listener.local_addr().map(|addr| (listener, addr)).or_local(|| "cannot listen")
-}
-
-/// The options in which `run` and `once` differ.
-#[derive(Clone)]
-pub(super) struct Mode {
-    /// Time limit of `sync-peer once`. That command exits as soon as it is in sync with any peer. `None` for `sync-peer run`.
-    pub(super) once: Option<Duration>,
-    pub(super) stop: CancellationToken,
-    pub(super) shows_progress: bool,
-    /// False for `once --quiet`, because cron mails any output, and with `is_plain`.
-    pub(super) shows_ready: bool,
-    /// True if `once` prints for a person: the changes, the warnings and a result.
-    pub(super) is_plain: bool,
 }
 
 /// Synchronises one or more directories. If there are several, each gets its own thread, and a failure in one does not stop the others.
@@ -144,25 +110,25 @@ fn nth_port(listen: &str, number: u16) -> Result<String, Failure> {
 /// Synchronises one directory until `stop` is cancelled. `sync-peer once` also ends when a peer is in sync or its time limit expires.
 async fn synchronise_one(
     run: Run,
-    Mode { once, stop, shows_progress, shows_ready, is_plain }: Mode,
+    mode: Mode,
     rates: Arc<[RateLimiter; 2]>,
     mut printer: EventPrinter,
     output: &Output,
 ) -> Result<(), Failure> {
     ready::forget(run.ready_file.as_deref());
+    if run.send_only
+        && let Some(target) = &run.with
+    {
+        return match mode.once {
+            Some(timeout) => super::back_up::once(&run, target, timeout, &mode, printer, output).await,
+            None => todo!("continuous_backup::run"),
+        };
+    }
+    let Mode { once, stop, shows_progress, shows_ready, is_plain } = mode;
     let deadline = once.map(|timeout| Instant::now() + timeout);
-    let config = Config {
-        rate: run.rate,
-        copies: run.copies.into(),
-        yes_delete: run.yes_delete,
-        has_guard: !run.no_delete_guard,
-        receives_only: Some(run.receive_only),
-        compresses: run.compress,
-        verifies_peers: once.is_some(),
-        ..config(run.history.into())
-    };
+    let config = config_of(&run, once.is_some());
     let rules = run.lines(&run.dir)?;
-    if !run.send_only && is_locked(&run.dir) {
+    if is_locked(&run.dir) {
         return Err(of_sync(Error::Locked(run.dir)));
     }
     let bar = Bar::new(shows_progress);
@@ -188,24 +154,11 @@ async fn synchronise_one(
     if once.is_some() {
         printer = printer.for_once(tally.clone());
     }
-    let warnings = partner.as_mut().map(|partner| std::mem::take(&mut partner.warnings)).unwrap_or_default();
-    warnings.iter().for_each(|text| printer.print(&Event::Warning(text)));
     let rules = partner.as_ref().map_or(rules, |partner| partner.rules().to_vec());
-    let omitted = partner.as_ref().and_then(with::omitted_options);
-    omitted.iter().filter(|_| once.is_none()).for_each(|text| printer.print(&Event::Warning(text)));
-    let mut copies = partner.as_ref().and_then(|partner| partner.omitted_copies.text());
-    let finish = |peer: String, copies: Option<String>| {
-        let faults: Vec<_> = omitted.into_iter().chain(copies).collect();
-        if once.is_none() || faults.is_empty() {
-            print_result(peer)
-        } else {
-            Err(Failure::new(Kind::No, faults.join("\n")))
-        }
-    };
     if let Some(unchanged) = partner.as_ref().and_then(|partner| partner.unchanged) {
         announce(&run, &home, None, is_plain, ready_output)?;
         report_unchanged(unchanged, printer);
-        return finish(name_of_peers(&run, &home, &SyncStatus::default()), copies);
+        return print_result(name_of_peers(&run, &home, &SyncStatus::default()));
     }
     // Only the user decides to log in to a host, so the command is named, and not run.
     let commands = (once.is_some() && partner.is_none() && run.peer.is_empty()).then(|| advice::once(&run, &home));
@@ -231,16 +184,7 @@ async fn synchronise_one(
     }
     let start = if once.is_some() && partner.is_some() { Worker::start_unwatched } else { Worker::start };
     let mut printer = printer.with_stop(stop.clone());
-    // A backup's own process leaves the rules of the last run in place.
-    let rules = if home.source().map_err(of_sync)?.is_some() { pinned(&home).map_err(of_sync)? } else { rules };
-    let expiry = partner.as_ref().map(Partner::expiry);
-    let on_event = move |event: &Event<'_>| match (event, &expiry) {
-        (Event::Notice(Notice::Leaving { files, is_held }), Some(expiry)) => {
-            let text = leaving(*files, *is_held);
-            printer.print(&Event::Warning(&if *is_held { text } else { format!("{text}. {expiry}") }));
-        }
-        _ => printer.print(event),
-    };
+    let on_event = move |event: &Event<'_>| printer.print(event);
     let briefing = Briefing { pinned: rules, mirror: None, census: partner.as_mut().and_then(|it| it.census.take()) };
     let mut worker = start(&home, config, &briefing, Box::new(on_event)).map_err(of_sync)?;
     if !has_peers {
@@ -282,7 +226,7 @@ async fn synchronise_one(
     let connections = port.map(|port| connect(&worker, port, &run, rates));
 
     let (mut status_receiver, last) = (worker.status.clone(), worker.status.clone());
-    let (mut has_link_failed, mut peers) = (false, String::new());
+    let mut peers = String::new();
     let is_done = |now: &SyncStatus| {
         bar.show(now.left);
         once.is_some() && now.has_reached_any()
@@ -296,10 +240,7 @@ async fn synchronise_one(
             fail_if_skipped(&now.skipped)
         }
         () = wait_until_all_blocked(last.clone()), if once.is_some() => Err(blocked_error(&last.borrow())),
-        failure = &mut link_failure => {
-            has_link_failed = true;
-            Err(failure)
-        }
+        failure = &mut link_failure => Err(failure),
         () = crate::tools::at(deadline) => {
             Err(timeout_error(&last.borrow(), &home, connections.as_deref(), !run.no_discovery, with_remedy.as_deref()))
         }
@@ -307,22 +248,6 @@ async fn synchronise_one(
             "{} was moved, unmounted or replaced, or its .sync was removed: put it back, and start sync-peer again",
             run.dir.display()
         ))),
-    };
-    let has_ended =
-        !stop.is_cancelled() && !has_link_failed && result.as_ref().err().is_none_or(|it| it.kind == Kind::No);
-    let result = if run.send_only && once.is_some() && has_ended {
-        let recorded = tokio::select! {
-            () = stop.cancelled() => Ok(()),
-            recorded = end_run(&worker, result.is_ok()) => recorded.and_then(|gaps| {
-                copies = gaps.copies.text();
-                check_attributes(&gaps)
-            }),
-            failure = &mut link_failure => Err(failure),
-            () = crate::tools::at(deadline) => Err(Failure::new(Kind::Deadline, LATE)),
-        };
-        result.and(recorded)
-    } else {
-        result
     };
     if stop.is_cancelled() {
         ready::stopping();
@@ -342,21 +267,8 @@ async fn synchronise_one(
     };
     let (closed, ()) = tokio::join!(closed, worker.stop());
     bar.clear();
-    if let Err(failure) = closed.and(result) {
-        return Err(failure.remedy(copies.map(|text| format!("\n{text}")).unwrap_or_default()));
-    }
-    if stop.is_cancelled() { Ok(()) } else { finish(peers, copies) }
-}
-
-/// Prints the ready line. Without a port, its address is the directory of `--with`.
-fn announce(run: &Run, home: &Home, port: Option<SocketAddr>, is_plain: bool, output: &Output) -> Result<(), Failure> {
-    let addr = port.map(|addr| addr.to_string()).or_else(|| run.with.as_ref().map(ToString::to_string));
-    let id = Some(home.id().to_string());
-    ready::announce(output, "sync-peer", id, addr.unwrap_or_default(), run.ready_file.as_deref())?;
-    if !is_plain {
-        tracing::info!("folder '{}', id {}", home.folder, home.id());
-    }
-    Ok(())
+    closed.and(result)?;
+    if stop.is_cancelled() { Ok(()) } else { print_result(peers) }
 }
 
 /// Returns the directory of `--with`, or else the names of the peers that are in sync.
@@ -368,21 +280,6 @@ fn name_of_peers(run: &Run, home: &Home, now: &SyncStatus) -> String {
     let name = |id: &String| Some(names.as_ref()?.name(&id.parse().ok()?));
     let reached = now.peers.keys().filter(|id| now.has_reached(id));
     reached.map(|id| name(id).unwrap_or_else(|| format!("{id:.8}"))).collect::<Vec<_>>().join(" and ")
-}
-
-async fn end_run(worker: &Worker, is_complete: bool) -> Result<Gaps, Failure> {
-    let lost =
-        || Failure::new(Kind::Unreachable, "the connection was lost before the backup had recorded the run: repeat it");
-    let recorded = worker.end_run(is_complete).await.ok_or_else(lost)?;
-    recorded.map_err(|why| Failure::new(Kind::No, format!("cannot record the run: {why}")))
-}
-
-fn check_attributes(gaps: &Gaps) -> Result<(), Failure> {
-    if gaps.unread > 0 {
-        let paths = crate::tools::counted(gaps.unread, "path");
-        return Err(Failure::new(Kind::No, format!("the backup lacks the ACLs and extended attributes of {paths}")));
-    }
-    Ok(())
 }
 
 /// Prints what an engine prints if it finds no change.

@@ -515,12 +515,7 @@ fn current_status<'a>(
     };
     let those =
         |is: &dyn Fn(DeviceId) -> bool| peers.clone().filter(|peer| is(**peer)).map(ToString::to_string).collect();
-    let doubtful = engine.doubtful_deletes().map(|files| {
-        let why = format!(
-            "to confirm their deletion, repeat once with --yes-delete {files}, or beside run, use sync-peer wait DIR --yes-delete; to keep them, undo a new ignore rule, or run sync-peer restore DIR . [--with BACKUP]"
-        );
-        json!({ "path": counted(files as u64, "file"), "why": why })
-    });
+    let doubtful = engine.doubtful_deletes().map(super::status::held_deletions);
     let settled = engine.is_settled();
     SyncStatus {
         lacking: those(&|peer| engine.is_lacking(peer) || engine.has_failed_barrier(peer)),

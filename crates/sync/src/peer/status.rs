@@ -5,7 +5,7 @@ use netbelt_base::release::is_too_old;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::always_true::AlwaysTrue;
 
@@ -46,6 +46,14 @@ pub struct SyncStatus {
 pub struct Amount {
     pub files: u64,
     pub bytes: u64,
+}
+
+/// Returns the entry of [`SyncStatus::skipped`] for the deletions that wait for a confirmation.
+pub fn held_deletions(files: usize) -> Value {
+    let why = format!(
+        "to confirm their deletion, repeat once with --yes-delete {files}, or beside run, use sync-peer wait DIR --yes-delete; to keep them, undo a new ignore rule, or run sync-peer restore DIR . [--with BACKUP]"
+    );
+    json!({ "path": counted(files as u64, "file"), "why": why })
 }
 
 /// Receives the work that is left.

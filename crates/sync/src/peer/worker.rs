@@ -15,7 +15,6 @@ use super::add_rules::{pin, review_standby};
 use super::at_rest;
 use super::backup::Gaps;
 use super::backup::limits::{self, Limits};
-use super::backup::link::Link;
 use super::backup::omissions::Census;
 use super::backup::recorder::Recorder;
 use super::clock::wall_time;
@@ -255,7 +254,6 @@ impl Worker {
 /// a handshake that runs meanwhile would find no trusted peer.
 fn handle_failure(home: &Home, error: LogError) -> Error {
     match error {
-        LogError::Damaged { .. } if home.is_link() => Link::discard(home),
         error => home.log_error(error),
     }
 }

@@ -65,7 +65,8 @@ impl<'a> Admission<'a> {
         entries: &[(Box<[u8]>, io::Result<Status>)],
         is_mount_point: bool,
     ) -> Result<OwnRules, String> {
-        let may_have_rules = |name: &[u8]| name.starts_with(PRIVATE) || name.starts_with(b".git") || name == b"CACHEDIR.TAG";
+        let may_have_rules =
+            |name: &[u8]| name.starts_with(PRIVATE) || name.starts_with(b".git") || name == b"CACHEDIR.TAG";
         if !directory.is_root() && !is_mount_point && !entries.iter().any(|(name, _)| may_have_rules(name)) {
             return Ok(OwnRules::default());
         }
@@ -74,7 +75,12 @@ impl<'a> Admission<'a> {
         self.read_level(disk, directory, &candidates)
     }
 
-    fn read_level(&self, disk: &impl BackupDisk, directory: &RelPath, candidates: &[RelPath]) -> Result<OwnRules, String> {
+    fn read_level(
+        &self,
+        disk: &impl BackupDisk,
+        directory: &RelPath,
+        candidates: &[RelPath],
+    ) -> Result<OwnRules, String> {
         match self.rules().read_level(disk, directory, candidates, Some(self.pinned)) {
             (_, Some(unreadable)) => Err(format!("its rules are unknown, so nothing in it is backed up: {unreadable}")),
             (level, None) => Ok(OwnRules { digest: level.digest(), level }),

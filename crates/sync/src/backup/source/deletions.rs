@@ -50,7 +50,8 @@ impl<'a> Deletions<'a> {
             }
         }
         let is_visible = |name: &[u8]| !name.starts_with(b".");
-        let mut survivors: BTreeSet<&[u8]> = top_files.iter().map(|name| &name[..]).filter(|it| is_visible(it)).collect();
+        let mut survivors: BTreeSet<&[u8]> =
+            top_files.iter().map(|name| &name[..]).filter(|it| is_visible(it)).collect();
         for (path, node) in &view.nodes {
             if node.has_visible_file && !path.is_root() && names(path).all(is_visible) {
                 survivors.extend(names(path).next());

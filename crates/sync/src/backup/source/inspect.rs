@@ -52,7 +52,12 @@ pub(super) struct Inspection<'a, D: BackupDisk> {
 
 impl<D: BackupDisk> Inspection<'_, D> {
     /// Leaves out the paths that cannot be read.
-    pub(super) fn run(&self, destination: &dyn Destination, top: &Entry, visit: &mut dyn FnMut(Pair<'_>)) -> io::Result<()> {
+    pub(super) fn run(
+        &self,
+        destination: &dyn Destination,
+        top: &Entry,
+        visit: &mut dyn FnMut(Pair<'_>),
+    ) -> io::Result<()> {
         let root = RelPath::root();
         if self.view.nodes[&root].trouble.is_some() {
             return Ok(());
@@ -69,7 +74,8 @@ impl<D: BackupDisk> Inspection<'_, D> {
                     (Some(Own::Directory(path, node)), _) => {
                         let is_empty = node.subdirectories.is_empty() && node.items.is_empty();
                         let Entry { mode, mtime, .. } = node.entry;
-                        let seen = Seen { shape: Shape::Directory { is_empty }, mode, mtime, is_alike: listing.is_some() };
+                        let seen =
+                            Seen { shape: Shape::Directory { is_empty }, mode, mtime, is_alike: listing.is_some() };
                         ((*path).clone(), Some(seen))
                     }
                     (Some(Own::Item(item)), _) => {
@@ -99,7 +105,8 @@ impl<D: BackupDisk> Inspection<'_, D> {
                 if !self.reads_files || (has_same_date && size > MAX_ALWAYS_READ) {
                     return has_same_date;
                 }
-                let read = self.disk.open(path).and_then(|file| upload::hash(self.disk, &file, size, &Manifest::default()));
+                let read =
+                    self.disk.open(path).and_then(|file| upload::hash(self.disk, &file, size, &Manifest::default()));
                 read.is_ok_and(|manifest| manifest.is_some_and(|manifest| manifest.content() == content))
             }
             (None, Body::Symlink { target }) => self.disk.read_link(path).is_ok_and(|found| found == *target),

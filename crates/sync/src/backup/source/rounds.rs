@@ -118,11 +118,19 @@ struct Tally {
     unread: BTreeMap<RelPath, String>,
     /// The changes that the backup has refused, and that the next round sends without a shortcut.
     retried: BTreeMap<RelPath, String>,
+    /// The changes that it has refused for good, unless deletions make room.
+    refused: BTreeSet<RelPath>,
+    /// The deletions that it has refused.
+    undeleted: Vec<(RelPath, String)>,
     moved: HashSet<ContentId>,
 }
 
 /// Makes one run without a question.
-pub(crate) fn back_up<D: BackupDisk>(disk: &D, destination: &dyn Destination, options: &Options<'_>) -> io::Result<Outcome> {
+pub(crate) fn back_up<D: BackupDisk>(
+    disk: &D,
+    destination: &dyn Destination,
+    options: &Options<'_>,
+) -> io::Result<Outcome> {
     let start = Report::begun(disk.now(), String::new(), false);
     let source = Source::open(disk, destination, options)?;
     destination.begin(&start)?;
@@ -140,7 +148,12 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         }
     }
 
-    fn with_cache(disk: &'a D, destination: &'a dyn Destination, options: &'a Options<'a>, mut cache: Cache) -> io::Result<Self> {
+    fn with_cache(
+        disk: &'a D,
+        destination: &'a dyn Destination,
+        options: &'a Options<'a>,
+        mut cache: Cache,
+    ) -> io::Result<Self> {
         let began = disk.now();
         let blocks = Blocks::open(disk, blocks::FILE, options.is_dry);
         let selection = options.changed.map_or(Selection::All, Selection::Changed);
@@ -218,15 +231,22 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         }
         self.send_rounds(&mut tally)?;
 
-        let Tally { doubts, mut skipped, mut unread, mut retried, moved } = tally;
-        let verdict = doubts.into_verdict();
+        let verdict = std::mem::take(&mut tally.doubts).into_verdict();
+        let has_deletions = !self.plan.gone.is_empty();
+        let before = Loss { files: files_before, copied, ..Loss::default() };
+        let removals = self.delete(&verdict.kept, before, &mut tally)?;
+        if has_deletions && !tally.refused.is_empty() {
+            self.retry_refused(&mut tally)?;
+        }
+
+        let Tally { mut skipped, mut unread, mut retried, refused, undeleted, .. } = tally;
         // A file that could not be read may have been deleted since.
-        skipped.retain(|path, _| !self.disk.status(path).is_err_and(|error| is_absent(&error)));
+        skipped.retain(|path, _| refused.contains(path) || !self.disk.status(path).is_err_and(|it| is_absent(&it)));
         skipped.append(&mut retried);
+        skipped.extend(undeleted);
         skipped.extend(verdict.escaped.into_iter().map(|path| (path, ESCAPED.to_owned())));
         skipped.extend(self.troubles());
         unread.extend(self.scan.findings.unread.iter().cloned());
-        let removals = self.delete(&verdict.kept, &moved, Loss { files: files_before, copied, ..Loss::default() }, &mut skipped)?;
 
         let mut report = Report {
             omissions: Some(self.omissions().clone()),
@@ -240,9 +260,11 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         let line = |path: &RelPath, why: &str| shortened(&format!("{path}: {why}")).to_owned();
         let of_unread = |(path, why)| line(path, &format!("cannot read its extended attributes: {why}"));
         let mut warnings: Vec<_> = unread.iter().take(MAX_NAMED).map(of_unread).collect();
-        report.skipped.extend(removals.unconfirmed().map(|files| {
-            format!("{}: their deletion waits for --yes-delete {files}", counted(files as u64, "file"))
-        }));
+        report.skipped.extend(
+            removals.unconfirmed().map(|files| {
+                format!("{}: their deletion waits for --yes-delete {files}", counted(files as u64, "file"))
+            }),
+        );
         report.skipped.extend(skipped.iter().take(MAX_NAMED).map(|(path, why)| line(path, why)));
         report.skipped.extend_from_slice(&warnings);
         report.is_complete = report.skipped.is_empty();
@@ -271,7 +293,8 @@ impl<'a, D: BackupDisk> Source<'a, D> {
     }
 
     fn troubles(&self) -> impl Iterator<Item = (RelPath, String)> {
-        let of_nodes = self.cache.view.nodes.iter().filter_map(|(path, node)| Some((path.clone(), node.trouble.clone()?)));
+        let of_nodes =
+            self.cache.view.nodes.iter().filter_map(|(path, node)| Some((path.clone(), node.trouble.clone()?)));
         of_nodes.chain(self.scan.findings.invalid.iter().cloned())
     }
 
@@ -295,6 +318,17 @@ impl<'a, D: BackupDisk> Source<'a, D> {
                 walk(self.disk, &self.blocks, self.options, &self.cache.view, selection, &self.survey.rules)?;
             self.compare(true)?;
         }
+        Ok(())
+    }
+
+    /// A deletion can free space, or a name on a disk that ignores case.
+    fn retry_refused(&mut self, tally: &mut Tally) -> io::Result<()> {
+        tally.retried.extend(tally.skipped.extract_if(.., |path, _| tally.refused.contains(path)));
+        self.compare(false)?;
+        self.send_round(tally, Some(&Budget { began: self.began, bytes: 0.into() }))?;
+        // A file that has vanished meanwhile can no longer be followed.
+        let escaped = std::mem::take(&mut tally.doubts).into_verdict().escaped;
+        tally.skipped.extend(escaped.into_iter().map(|path| (path, ESCAPED.to_owned())));
         Ok(())
     }
 
@@ -354,8 +388,12 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         tally.unread.extend(sent.unread);
         tally.moved.extend(sent.moved);
         for refusal in sent.refusals {
-            let list = if refusal.needs_whole_file { &mut tally.retried } else { &mut tally.skipped };
-            list.insert(refusal.path, refusal.why);
+            if refusal.needs_whole_file {
+                tally.retried.insert(refusal.path, refusal.why);
+            } else {
+                tally.refused.insert(refusal.path.clone());
+                tally.skipped.insert(refusal.path, refusal.why);
+            }
         }
         Ok(())
     }
@@ -384,13 +422,7 @@ impl<'a, D: BackupDisk> Source<'a, D> {
     }
 
     /// `before` has the counts that the start of the run has found.
-    fn delete(
-        &mut self,
-        kept: &BTreeSet<RelPath>,
-        moved: &HashSet<ContentId>,
-        before: Loss,
-        skipped: &mut BTreeMap<RelPath, String>,
-    ) -> io::Result<Removals> {
+    fn delete(&mut self, kept: &BTreeSet<RelPath>, before: Loss, tally: &mut Tally) -> io::Result<Removals> {
         let held_before = std::mem::take(&mut self.cache.held);
         if self.plan.gone.is_empty() {
             return Ok(Removals::default());
@@ -399,14 +431,18 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         let deletions = Deletions::new(&self.plan.gone, kept, &self.scan.admission);
         let at_top = self.blocks.items(self.disk, &view.nodes[&RelPath::root()].items)?;
         let top_files: Vec<_> = at_top.into_iter().filter(|item| item.stamp.is_file).map(|item| item.name).collect();
-        let loss = Loss { files: before.files, copied: before.copied, ..deletions.loss(view, &top_files, moved, &held_before) };
+        let loss = Loss {
+            files: before.files,
+            copied: before.copied,
+            ..deletions.loss(view, &top_files, &tally.moved, &held_before)
+        };
         let Options { lacks_guard, keep, observer, .. } = *self.options;
         let holds = if lacks_guard { Holds::default() } else { loss.judge(self.confirmed, keep) };
         if holds.deleted {
             self.cache.held = deletions.deleted();
         }
         for refusal in deletions.send(holds, self.destination, &Progress::new(observer, 0, 0))? {
-            skipped.insert(refusal.path, refusal.why);
+            tally.undeleted.push((refusal.path, refusal.why));
         }
         Ok(Removals {
             of: loss.files,

@@ -193,7 +193,13 @@ impl<'a, D: BackupDisk> Round<'a, D> {
         let directory = Arc::new(Loaded { path: &work.path, items: Mutex::new(items) });
         // `repeat_n` moves the original into the last slice, so that only slices refer to the directory.
         let directories = std::iter::repeat_n(directory, slices.len());
-        next.extend(slices.into_iter().rev().zip(directories).map(|(changed, directory)| Task::Slice(Slice { directory, changed })));
+        next.extend(
+            slices
+                .into_iter()
+                .rev()
+                .zip(directories)
+                .map(|(changed, directory)| Task::Slice(Slice { directory, changed })),
+        );
         Ok(())
     }
 
@@ -205,7 +211,9 @@ impl<'a, D: BackupDisk> Round<'a, D> {
             let first = self.plan.linked.get(&item.stamp.identity);
             match linked.get(&item.stamp.identity).zip(first) {
                 // A renamed or removed name changes the ctime of the others.
-                Some((version, first)) if first.item.stamp == item.stamp && self.is_further_name(&path, &first.path) => {
+                Some((version, first))
+                    if first.item.stamp == item.stamp && self.is_further_name(&path, &first.path) =>
+                {
                     let entry = Entry { name: item.name.clone(), ..version.entry.clone() };
                     if path != first.path {
                         if old.as_ref() != Some(&entry) {

@@ -184,7 +184,9 @@ impl<D: BackupDisk> Upload<'_, D> {
                 } else {
                     this.grow_buffer(len);
                     let bytes = &mut this.buffer[..len as usize];
-                    if this.disk.read_at(reading.file, bytes, range.start)? < bytes.len() || blake3::hash(bytes) != chunk.0 {
+                    if this.disk.read_at(reading.file, bytes, range.start)? < bytes.len()
+                        || blake3::hash(bytes) != chunk.0
+                    {
                         return Ok(None);
                     }
                     if is_hole(bytes) {
@@ -274,7 +276,12 @@ impl<D: BackupDisk> Upload<'_, D> {
 }
 
 /// Hashes the first `size` bytes of a file. Returns `None` if it is shorter.
-pub(super) fn hash<D: BackupDisk>(disk: &D, file: &D::File, size: u64, expected: &Manifest) -> io::Result<Option<Manifest>> {
+pub(super) fn hash<D: BackupDisk>(
+    disk: &D,
+    file: &D::File,
+    size: u64,
+    expected: &Manifest,
+) -> io::Result<Option<Manifest>> {
     let mut buffer = vec![0; size.min(SMALL_BYTES) as usize];
     let mut hasher = FileHasher::new(size, expected);
     while hasher.work(disk, file, &mut buffer)? {}

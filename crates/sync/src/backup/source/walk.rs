@@ -298,7 +298,8 @@ impl<D: BackupDisk> Walk<'_, D> {
                 | FileType::BlockDevice => {
                     let stamp = Stamp::of(&status);
                     findings.files += usize::from(stamp.is_file);
-                    findings.recent += usize::from(stamp.is_file && self.last_run.is_some_and(|run| stamp.ctime >= run));
+                    findings.recent +=
+                        usize::from(stamp.is_file && self.last_run.is_some_and(|run| stamp.ctime >= run));
                     admitted.items.push(Item { name, stamp, entry: None, is_racy: false });
                 }
             }
@@ -313,7 +314,8 @@ impl<D: BackupDisk> Walk<'_, D> {
             return false;
         }
         let is_on_btrfs = disk.real_path().is_some_and(|root| {
-            rustix::fs::statfs(root.join(OsStr::from_bytes(path.as_bytes()))).is_ok_and(|found| i128::from(found.f_type) as u32 == BTRFS)
+            rustix::fs::statfs(root.join(OsStr::from_bytes(path.as_bytes())))
+                .is_ok_and(|found| i128::from(found.f_type) as u32 == BTRFS)
         });
         let is_covered = self.pinned.iter().any(|line| line == IgnoreRules::SKIP_MOUNTS)
             || path.join(b"any name").is_ok_and(|inside| self.admission.ignores(&inside, false));
@@ -365,7 +367,13 @@ fn own_entry(
 }
 
 /// Gives the unchanged `items` their entries from the previous view, and notes the files that have left the directory.
-fn carry_over(directory: &RelPath, old: Vec<Item>, items: &mut [Item], is_same_directory: bool, findings: &mut Findings) {
+fn carry_over(
+    directory: &RelPath,
+    old: Vec<Item>,
+    items: &mut [Item],
+    is_same_directory: bool,
+    findings: &mut Findings,
+) {
     for (old, new) in pair_up(old, items, |old, new| old.name.cmp(&new.name)) {
         match (old, new) {
             (Some(old), Some(new)) if old.stamp == new.stamp => {

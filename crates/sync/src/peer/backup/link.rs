@@ -127,7 +127,8 @@ impl Link {
     }
 
     pub(in crate::peer) fn has_scanned(&self, source: &Source) -> bool {
-        self.record.source.inode == source.inode && [SCANNED, cache::FILE].iter().all(|name| self.home.file(name).exists())
+        self.record.source.inode == source.inode
+            && [SCANNED, cache::FILE].iter().all(|name| self.home.file(name).exists())
     }
 
     /// Makes the next run erase `path` from the backup.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::messages::{Query, QueryError, in_thread, receive_list, send, send_list};
 use crate::folder::{Disk, FileSystem, IgnoreRules};
-use crate::merge::{ContentId, Entry, RelPath, WallTime};
+use crate::merge::{ContentId, Entry, RelPath};
 use crate::peer::add_rules::add_rules;
 use crate::peer::clock::wall_time;
 use crate::peer::compare::{Action, Role, Where, compare, undecided};

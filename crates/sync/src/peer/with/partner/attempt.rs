@@ -48,7 +48,10 @@ pub enum BackupEvent {
     /// The link is locked, and belongs to the backup.
     Linked(Home),
     Joined(DeviceId),
-    Scanned { files: usize, took: Duration },
+    Scanned {
+        files: usize,
+        took: Duration,
+    },
     Notice(Notice),
     /// A message that the user must see, even from a quiet command.
     Warning(String),
@@ -107,7 +110,12 @@ pub(super) struct Attempt {
 
 impl Subject {
     fn options(&self) -> Options<'_> {
-        Options { rules: &self.rules, target: self.local_target.as_deref(), last_run: self.last_run, ..Options::default() }
+        Options {
+            rules: &self.rules,
+            target: self.local_target.as_deref(),
+            last_run: self.last_run,
+            ..Options::default()
+        }
     }
 
     /// Returns what a run would do, and true if that would be a first meeting.
@@ -143,7 +151,9 @@ impl Subject {
         }
         // Only the kind and the size are shown.
         let entry = here.map(|seen| match seen.shape {
-            Shape::File { size, .. } => Entry::File { content: ContentId([0; 32]), size, mode: seen.mode, mtime: seen.mtime },
+            Shape::File { size, .. } => {
+                Entry::File { content: ContentId([0; 32]), size, mode: seen.mode, mtime: seen.mtime }
+            }
             Shape::Directory { .. } => Entry::Directory { mode: seen.mode },
             Shape::Other => Entry::Symlink { target: Box::default() },
         });
@@ -204,7 +214,11 @@ impl Attempt {
     }
 
     /// Compares the source with the backup if the verdict needs that. Nothing has changed yet.
-    fn check_source(&self, source: &mut Source<'_, Disk>, warnings: &mut Vec<String>) -> io::Result<Result<(), PartnerError>> {
+    fn check_source(
+        &self,
+        source: &mut Source<'_, Disk>,
+        warnings: &mut Vec<String>,
+    ) -> io::Result<Result<(), PartnerError>> {
         let facts = Facts { looks_restored: source.looks_restored(), ..self.subject.facts };
         if judge(&facts, None) != Verdict::Compare {
             return Ok(Ok(()));
@@ -224,7 +238,9 @@ impl Attempt {
         }
         warnings.extend(doubt.map(|doubt| match doubt {
             Doubt::Emptied { path, files } => {
-                format!("{path} is empty, so its {files} files become old versions: check that no disk is missing there")
+                format!(
+                    "{path} is empty, so its {files} files become old versions: check that no disk is missing there"
+                )
             }
             Doubt::Incomplete(path) => format!(
                 "{place} is a copy that lacks {lacking} of the {} in its backup, so they become old versions. \
