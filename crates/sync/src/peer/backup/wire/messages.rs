@@ -23,7 +23,9 @@ const MAX_ITEMS: usize = 50_000_000;
 pub(super) enum Request<'a> {
     Call(Call),
     /// Has the reply [`Reply::Lanes`]. All earlier lanes must be closed.
-    Lanes,
+    Lanes {
+        at_least: usize,
+    },
     /// Has the reply [`Reply::Taken`], once the lane has applied them.
     Changes {
         lane: usize,
@@ -118,7 +120,7 @@ impl<'a> Request<'a> {
                 out.push(request::FINISH);
                 put_json(out, report);
             }
-            Self::Lanes => out.push(request::LANES),
+            Self::Lanes { at_least } => out.extend_from_slice(&[request::LANES, *at_least as u8]),
             Self::Changes { lane, changes } => {
                 out.extend_from_slice(&[request::CHANGES, *lane as u8]);
                 put_bytes(out, changes);
@@ -140,7 +142,7 @@ impl<'a> Request<'a> {
             }
             request::COMMIT => Self::Call(Call::Commit),
             request::FINISH => Self::Call(Call::Finish(json(input)?)),
-            request::LANES => Self::Lanes,
+            request::LANES => Self::Lanes { at_least: input.byte()?.into() },
             request::CHANGES => {
                 Self::Changes { lane: input.byte()?.into(), changes: limited(input, MAX_CHANGES_BYTES)? }
             }

@@ -4,9 +4,11 @@ use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self as blocking, TrySendError};
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 use super::changes::Change;
 use super::frames::{self, Outbox, Pace, Writer, closed};
@@ -23,6 +25,9 @@ use crate::peer::rate::RateLimiter;
 const FRAME_BYTES: usize = 256 << 10;
 /// The number of listings that may wait for the source.
 const QUEUED_REPLIES: usize = 64;
+/// From this round-trip time, a run has more lanes than the agent has cores, because `known_chunks` leaves a lane idle.
+const HIGH_LATENCY: Duration = Duration::from_millis(10);
+const LANES_AT_HIGH_LATENCY: usize = 8;
 
 /// Returns the destination, for other threads, and the task that moves its messages.
 pub(in crate::peer) fn connect(pace: Pace) -> (Remote, Pump) {
@@ -35,6 +40,7 @@ pub(in crate::peer) fn connect(pace: Pace) -> (Remote, Pump) {
         frame_bytes: FRAME_BYTES.min(RateLimiter::new(pace.rate).max_write_size()),
         id: Mutex::default(),
         open_lanes: AtomicUsize::new(0),
+        round_trip: Mutex::default(),
         failure: Mutex::default(),
     };
     (remote, Pump { writer, to_caller })
@@ -109,6 +115,8 @@ pub(in crate::peer) struct Remote {
     frame_bytes: usize,
     id: Mutex<Option<DeviceId>>,
     open_lanes: AtomicUsize,
+    /// The shortest time that a call has taken.
+    round_trip: Mutex<Option<Duration>>,
     /// The first error of the connection or of the agent's replies.
     failure: Mutex<Option<io::Error>>,
 }
@@ -145,8 +153,12 @@ impl Remote {
 
     fn ask(&self, request: &Request<'_>) -> io::Result<Answer> {
         let mut answers = lock(&self.answers);
+        let began = Instant::now();
         self.send(request)?;
-        self.receive(&mut answers)
+        let answer = self.receive(&mut answers)?;
+        let mut shortest = lock(&self.round_trip);
+        *shortest = Some(began.elapsed().min(shortest.unwrap_or(Duration::MAX)));
+        Ok(answer)
     }
 
     fn call(&self, call: Call) -> io::Result<Reply> {
@@ -204,7 +216,8 @@ impl Destination for Remote {
         if self.open_lanes.load(Ordering::Acquire) > 0 {
             return Err(io::Error::other("the previous lanes are still open"));
         }
-        let Answer::Lanes(lanes) = self.ask(&Request::Lanes)? else { return Err(self.unexpected()) };
+        let at_least = if *lock(&self.round_trip) >= Some(HIGH_LATENCY) { LANES_AT_HIGH_LATENCY } else { 1 };
+        let Answer::Lanes(lanes) = self.ask(&Request::Lanes { at_least })? else { return Err(self.unexpected()) };
         self.open_lanes.store(lanes.len(), Ordering::Release);
         let open = |(number, replies)| {
             let lane = RemoteLane { remote: self, number, replies, buffer: Vec::new(), in_flight: 0, file: File::None };

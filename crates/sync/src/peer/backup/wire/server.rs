@@ -35,7 +35,10 @@ impl From<io::Error> for Fault {
 enum Job {
     Call(Call),
     /// Has the frames for as many lanes as there can be.
-    OpenLanes(Vec<Receiver<Vec<u8>>>),
+    OpenLanes {
+        frames: Vec<Receiver<Vec<u8>>>,
+        at_least: usize,
+    },
     /// The lane with this number gets no further frame.
     AwaitLane(usize),
 }
@@ -85,10 +88,10 @@ async fn route(
                 *has_begun |= matches!(call, Call::Begin(_));
                 Job::Call(call)
             }
-            Request::Lanes => {
+            Request::Lanes { at_least } => {
                 let (senders, receivers): (Vec<_>, _) = (0..MAX_LANES).map(|_| sync_channel(WINDOW)).unzip();
                 lanes = senders.into_iter().map(Some).collect();
-                Job::OpenLanes(receivers)
+                Job::OpenLanes { frames: receivers, at_least: at_least.min(MAX_LANES) }
             }
             Request::Changes { lane, changes } => {
                 let lane = lanes.get(lane).and_then(Option::as_ref).ok_or_else(|| invalid("lane"))?;
@@ -158,7 +161,7 @@ impl Session<'_, '_> {
         for job in jobs {
             match job {
                 Job::Call(call) => self.call(call)?,
-                Job::OpenLanes(frames) => self.open_lanes(frames)?,
+                Job::OpenLanes { frames, at_least } => self.open_lanes(frames, at_least)?,
                 Job::AwaitLane(number) => self.await_lane(number)?,
             }
         }
@@ -203,13 +206,17 @@ impl Session<'_, '_> {
         Some(self.first_survey.take()?.join().unwrap_or_else(|_| Err(failed_thread())))
     }
 
-    fn open_lanes(&mut self, frames: Vec<Receiver<Vec<u8>>>) -> Result<(), Fault> {
+    fn open_lanes(&mut self, frames: Vec<Receiver<Vec<u8>>>, at_least: usize) -> Result<(), Fault> {
         if self.lanes.iter().any(Option::is_some) {
             return Err(Fault::Source(invalid("request for lanes")));
         }
         self.lanes.clear();
+        let mut lanes = self.destination.lanes()?;
+        for _ in 1..at_least.div_ceil(lanes.len().max(1)) {
+            lanes.append(&mut self.destination.lanes()?);
+        }
         let back = self.back;
-        for (number, (lane, frames)) in self.destination.lanes()?.into_iter().zip(frames).enumerate() {
+        for (number, (lane, frames)) in lanes.into_iter().zip(frames).enumerate() {
             let work = move || back.report(|| apply(lane, number, &frames, back));
             match Builder::new().name("lane".to_owned()).spawn_scoped(self.scope, work) {
                 Ok(thread) => self.lanes.push(Some(thread)),

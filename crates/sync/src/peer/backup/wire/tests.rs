@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::changes::{Change, Decoder};
-use super::messages::{Call, Reply, Request, WINDOW};
+use super::messages::{Call, MAX_LANES, Reply, Request, WINDOW};
 use super::{Control, Fault, Local, MAX_SILENCE, Pace, connect, frames, fuzzing, serve};
 use crate::backup::catalog::encoding::Input;
 use crate::backup::catalog::{Body, Entry, Report, Root, empty_listing, listing_id};
@@ -246,7 +246,11 @@ async fn connection_carries_each_call_and_each_answer() {
         let Session { source, agent } = session(&recorder, Pace { rate: None, compresses }, whole_run).await;
         agent.unwrap();
         assert_eq!(source.unwrap().unwrap(), answers);
-        assert_eq!(recorder.calls(), direct.calls());
+        // A slow machine looks like a high latency, which adds lanes.
+        let [mut remote, mut direct] = [recorder.calls(), direct.calls()];
+        remote.dedup();
+        direct.dedup();
+        assert_eq!(remote, direct);
     }
     let recorder = Recorder::default();
     let control = Control::default();
@@ -269,7 +273,7 @@ async fn lane_that_waits_for_another_one_does_not_block_its_data() {
     let work = |destination: &dyn Destination| {
         destination.begin(&report())?;
         let mut lanes = destination.lanes()?;
-        let [waiting, awaited] = &mut lanes[..] else { panic!("there are two lanes") };
+        let [waiting, awaited, ..] = &mut lanes[..] else { panic!("there are two lanes") };
         // This fills the window of the first lane.
         waiting.begin_file(&path("waits"), 0)?;
         waiting.write(&vec![1; WINDOW * (256 << 10)])?;
@@ -390,13 +394,14 @@ async fn rate_counts_the_compressed_bytes() {
 
 #[tokio::test]
 async fn agent_refuses_requests_out_of_turn() {
+    const LANES: Request<'_> = Request::Lanes { at_least: 1 };
     let changes = |lane| Request::Changes { lane, changes: &[0] };
     for requests in [
         vec![changes(0)],
         vec![Request::Close { lane: 0 }],
-        vec![Request::Lanes, changes(200)],
-        vec![Request::Lanes, changes(0)],
-        vec![Request::Lanes, Request::Lanes],
+        vec![LANES, changes(200)],
+        vec![LANES, changes(0)],
+        vec![LANES, LANES],
     ] {
         let (mut near, mut far) = UnixStream::pair().unwrap();
         for request in [Request::Call(Call::Begin(Box::new(report())))].iter().chain(&requests) {
@@ -406,6 +411,24 @@ async fn agent_refuses_requests_out_of_turn() {
         let stop = CancellationToken::new();
         let served = serve(|| Ok(Recorder::default()), Pace::default(), &mut from, &mut to, &stop).await;
         assert!(matches!(served, Err(Fault::Source(_))), "{served:?}");
+    }
+}
+
+#[tokio::test]
+async fn agent_opens_as_many_lanes_as_the_source_needs() {
+    for (at_least, expected) in [(1, 2), (7, 8), (255, MAX_LANES)] {
+        let (mut near, mut far) = UnixStream::pair().unwrap();
+        near.write_all(&frames::pack(|out| Request::Lanes { at_least }.encode(out), false).unwrap()).await.unwrap();
+        let (mut from, mut to) = far.split();
+        let stop = CancellationToken::new();
+        let second_reply = async {
+            frames::receive(&mut near).await?;
+            Reply::decode(&frames::receive(&mut near).await?)
+        };
+        tokio::select! {
+            served = serve(|| Ok(Recorder::default()), Pace::default(), &mut from, &mut to, &stop) => panic!("{served:?}"),
+            reply = second_reply => assert!(matches!(reply, Ok(Reply::Lanes(count)) if count == expected)),
+        }
     }
 }
 
