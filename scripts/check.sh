@@ -183,6 +183,7 @@ group_lives() {
         tests/upgrade.py "$NETBELT_PREVIOUS" "$NETBELT_BIN" || failed=1
         tests/lives/run.sh "$NETBELT_BIN" --minutes 1 --previous "$NETBELT_PREVIOUS" || failed=1
         tests/lives/run.sh "$NETBELT_BIN" --home --lives 2 --previous "$NETBELT_PREVIOUS" || failed=1
+        tests/lives/conversion.py "$NETBELT_PREVIOUS" "$NETBELT_BIN" "${NETBELT_SEED:-$(date +%s)}" || failed=1
     fi
     # No seed starts after these minutes, and a seed takes up to two more.
     NETBELT_SEED=${NETBELT_SEED:-$(date +%s)} NETBELT_MINUTES=${NETBELT_MINUTES:-2} \

@@ -38,9 +38,11 @@
 #   0.8.0/closed       closed   the first whose backups are closed, date their last run, and name vanished files
 #   0.8.0/insync       insync   the first whose dump marks all lines but the last; only dump.jsonl
 #   0.8.0/rounds       rounds   de6d348d
+#   0.8.0/nights       nights   0.8.0
 #   0.9.0/values       values   the first that stores the lifetime of a DHT value
 #   0.9.0/rounds       rounds   the first whose `raft-ctl once` records its recent rounds
-#   0.9.0/acls         acls     the first whose backups keep the ACLs of NFS 4, and mark unread attributes
+#   0.9.0/acls         acls     the first whose backups keep the ACLs of NFS 4, and mark unread attributes; it has format 1
+#   0.9.0/trees        trees    the first whose backups have format 2
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -927,6 +929,53 @@ os.setxattr("source/shared", "system.nfs4_acl", struct.pack(">I", len(entries)) 
     umount source
     sed -i "s|\"[^\"]*:$work|\"PLACE|" backup/.sync/peers.jsonl backup/.sync/runs.jsonl
     zero_reserve backup
+    pack backup
+}
+# Three runs of format 1, in which `large` is edited twice, `gone` is deleted and `name` is renamed. As after a kill, the first `note` is
+# in `tmp`. The deleted file is in `copies`, as on a peer that has not scanned yet.
+nights() {
+    mkdir -p source/drawer
+    echo first >source/note
+    echo deleted >source/gone
+    echo renamed >source/drawer/name
+    echo constant >source/same
+    seq -f %01000g 2000 >source/large
+    night() { sync-peer once source --with backup --send-only --keep 36500d; }
+    night
+    rm source/gone
+    printf 'first\nsecond\n' >source/note
+    echo second >>source/large
+    night
+    mv source/drawer/name source/drawer/new-name
+    echo third >>source/large
+    night
+    mv "$(grep -rlx first backup/.sync/chunks)" backup/.sync/tmp/x1
+    mkdir -p backup/.sync/copies
+    mv "$(grep -rlx deleted backup/.sync/chunks)" backup/.sync/copies
+    sed -i "s|\"[^\"]*:$work|\"PLACE|" backup/.sync/peers.jsonl backup/.sync/runs.jsonl
+    zero_reserve backup
+    pack source backup
+}
+# Four runs of format 2, of which the first has expired. `large` is reduced to its replaced chunks. The records have checksums, so the
+# host gets another name instead. Needs root.
+trees() {
+    mkdir -p source/drawer
+    echo expired >source/note
+    echo rows >source/data
+    ln source/data source/drawer/link
+    ln -s data source/symlink
+    mkfifo -m 640 source/pipe
+    seq -f %01000g 2000 >source/large
+    night() { unshare --uts sh -c 'hostname sample && exec "$@"' sh sync-peer once source --with backup --send-only "$@"; }
+    night --keep 36500d --keep-monthly 3
+    echo first >source/note
+    night --keep 0s
+    echo second >source/note
+    echo second >>source/large
+    night
+    mv source/drawer source/shelf
+    night
+    [ ! -d backup/.sync/reserve ] || zero_reserve backup
     pack backup
 }
 trace() {

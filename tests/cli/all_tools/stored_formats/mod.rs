@@ -2,6 +2,7 @@
 
 mod bully;
 mod cluster;
+mod conversion;
 mod dht;
 mod etcd;
 mod pool;

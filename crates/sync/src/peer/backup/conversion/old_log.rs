@@ -32,7 +32,8 @@ pub(super) fn finish_deletion(disk: &Disk) -> io::Result<()> {
     remove_matching(disk, &own, |name| {
         name.starts_with("events")
             || name.starts_with("attributes-")
-            || ["index", "index.new", "checkpoint", "witness", "in-sync", "boot", erased::FILE].contains(&name)
+            || ["index", "index.new", "checkpoint", "witness", "in-sync", "at-rest", "boot", erased::FILE]
+                .contains(&name)
     })?;
     remove_matching(disk, &RelPath::private("tmp"), |name| name.starts_with(RUN_MARK))?;
     disk.sync_directory(&own)?;
