@@ -26,41 +26,16 @@ pub(crate) struct Present {
 impl Present {
     /// Read this before the log, so that the whole index is not in memory beside it.
     pub(crate) fn read(disk: &impl FileSystem) -> io::Result<Self> {
-        if is_converted(disk)? { Self::of_head(disk) } else { Self::of_index(disk) }
+        if is_converted(disk)? { Ok(Self::of_head(disk)) } else { Self::of_index(disk) }
     }
 
-    fn of_head(disk: &impl FileSystem) -> io::Result<Self> {
-        // A pack is written before the head that needs it.
-        let head = Head::read(disk)?.ok_or_else(|| io::Error::other("its catalog has no head"))?;
-        let packs = Packs::open(disk)?;
-        let trees = Trees { disk, packs: &packs };
-        let top = trees.top(head.root)?;
+    fn of_head(disk: &impl FileSystem) -> Self {
         let mut files = BTreeMap::new();
-        trees.walk(&RelPath::root(), &top, &mut |path, entry| {
-            if entry.content().is_some() {
-                files.extend(entry.synchronised().map(|entry| (path.clone(), entry)));
-            }
-            Ok(())
-        })?;
-
         let mut arriving = Vec::new();
-        if let Some(next) = head.next {
-            let waiting = RelPath::private("new");
-            trees.diff(&RelPath::root(), Some(&top), Some(&trees.top(next.root)?), &mut |path, _, new| {
-                // The old file may have left its path. It is then in the store, or below the new name of its directory.
-                if files.get(path).is_some_and(|old| !may_have(disk, path, old)) {
-                    files.remove(path);
-                }
-                let Some(entry) = new.and_then(catalog::Entry::synchronised) else { return Ok(true) };
-                for place in [path.clone(), waiting.with_suffix(&[b"/", path.as_bytes()].concat())] {
-                    if may_have(disk, &place, &entry) {
-                        arriving.push((place, entry.clone()));
-                    }
-                }
-                Ok(true)
-            })?;
+        // The old runs do not depend on the catalog, except for the names of the files that have moved since.
+        if let Err(error) = read_head(disk, &mut files, &mut arriving) {
+            tracing::warn!("the list of the backup's current files cannot be read: {error}");
         }
-
         // The head lacks the ignored files. They stay in the plain copy, and an old run can have them.
         for (path, known) in read_index(disk).unwrap_or_default() {
             let entry = &known.on_disk().entry;
@@ -68,7 +43,7 @@ impl Present {
                 files.insert(path, entry.clone());
             }
         }
-        Ok(Self { indexed: files.into_iter().collect(), changed: BTreeSet::new(), arriving })
+        Self { indexed: files.into_iter().collect(), changed: BTreeSet::new(), arriving }
     }
 
     fn of_index(disk: &impl FileSystem) -> io::Result<Self> {
@@ -127,6 +102,41 @@ impl Present {
         let indexed = self.changed.iter().copied().chain(unchanged).map(|at| &self.indexed[at]);
         Contents::new(disk, indexed.chain(unindexed).chain(&self.arriving).map(|(path, entry)| (path, entry)))
     }
+}
+
+/// Adds the files of the head to `files`, and those that its unfinished batch has brought to `arriving`.
+fn read_head(
+    disk: &impl FileSystem,
+    files: &mut BTreeMap<RelPath, Entry>,
+    arriving: &mut Vec<(RelPath, Entry)>,
+) -> io::Result<()> {
+    // A pack is written before the head that needs it.
+    let head = Head::read(disk)?.ok_or_else(|| io::Error::other("its catalog has no head"))?;
+    let packs = Packs::open(disk)?;
+    let trees = Trees { disk, packs: &packs };
+    let top = trees.top(head.root)?;
+    trees.walk(&RelPath::root(), &top, &mut |path, entry| {
+        if entry.content().is_some() {
+            files.extend(entry.synchronised().map(|entry| (path.clone(), entry)));
+        }
+        Ok(())
+    })?;
+
+    let Some(next) = head.next else { return Ok(()) };
+    let waiting = RelPath::private("new");
+    trees.diff(&RelPath::root(), Some(&top), Some(&trees.top(next.root)?), &mut |path, _, new| {
+        // The old file may have left its path. It is then in the store, or below the new name of its directory.
+        if files.get(path).is_some_and(|old| !may_have(disk, path, old)) {
+            files.remove(path);
+        }
+        let Some(entry) = new.and_then(catalog::Entry::synchronised) else { return Ok(true) };
+        for place in [path.clone(), waiting.with_suffix(&[b"/", path.as_bytes()].concat())] {
+            if may_have(disk, &place, &entry) {
+                arriving.push((place, entry.clone()));
+            }
+        }
+        Ok(true)
+    })
 }
 
 /// A conversion that was killed leaves a catalog too, so only the format decides.

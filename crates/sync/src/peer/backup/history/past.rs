@@ -118,7 +118,7 @@ impl<'a> Past<'a> {
 
     /// Returns true if the plain copy has a directory at `path`.
     pub fn is_directory(&self, path: &RelPath) -> Result<bool, Error> {
-        let entry = self.reader.with_trees(|trees| trees.find(self.reader.newest_root(), path));
+        let entry = self.reader.trees().find(self.reader.newest_root(), path);
         Ok(entry.map_err(self.home.read_error())?.is_some_and(|entry| entry.listing().is_some()))
     }
 

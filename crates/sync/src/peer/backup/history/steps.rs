@@ -53,21 +53,20 @@ pub(super) fn compare(
     top: &RelPath,
     depth: Depth,
 ) -> io::Result<Compared> {
+    let mut compared = Compared::default();
     if before == after {
-        return Ok(Compared::default());
+        return Ok(compared);
     }
-    reader.with_trees(|trees| {
-        let mut compared = Compared::default();
-        let old = trees.find(before, top)?;
-        let new = trees.find(after, top)?;
-        trees.diff(top, old.as_ref(), new.as_ref(), &mut |path, old, new| {
-            let [old, new] = [old, new].map(|entry| entry.map(Item::of));
-            if old != new && !path.is_root() {
-                compared.before.extend(old.map(|item| (path.clone(), item)));
-                compared.after.extend(new.map(|item| (path.clone(), item)));
-            }
-            Ok(depth == Depth::AllBelow)
-        })?;
-        Ok(compared)
-    })
+    let trees = reader.trees();
+    let old = trees.find(before, top)?;
+    let new = trees.find(after, top)?;
+    trees.diff(top, old.as_ref(), new.as_ref(), &mut |path, old, new| {
+        let [old, new] = [old, new].map(|entry| entry.map(Item::of));
+        if old != new && !path.is_root() {
+            compared.before.extend(old.map(|item| (path.clone(), item)));
+            compared.after.extend(new.map(|item| (path.clone(), item)));
+        }
+        Ok(depth == Depth::AllBelow)
+    })?;
+    Ok(compared)
 }
