@@ -5,10 +5,10 @@ use std::fs;
 use std::io;
 
 use super::{items, room};
-use crate::backup::catalog::Body;
+use crate::backup::old_items::OldItems;
 use crate::backup::target::FirstTree;
-use crate::folder::store::{CHUNKS, FILES, MANIFESTS, directories};
-use crate::folder::{COPIES, Disk, FileSystem, Kind, Store, WHOLE, copied, copy_of, hash, is_absent, is_full};
+use crate::folder::store::item_path;
+use crate::folder::{COPIES, Disk, FileSystem, Kind, Store, copied, copy_of, hash, is_absent, is_full};
 use crate::merge::{ContentId, RelPath};
 use crate::peer::backup::runs::has_old_log;
 use crate::peer::calendar::Calendar;
@@ -18,24 +18,17 @@ use crate::peer::home::Home;
 use crate::sync::{Clock, Flush, RUN_MARK};
 use netbelt_protocols::protocol::Time;
 
-/// A file of the first tree.
-struct File {
-    path: RelPath,
-    content: ContentId,
-    size: u64,
-}
-
 /// Makes `home` a backup of `source` in format 2. The caller has the lock. This also serves a `.sync` that has only just been created.
 pub(in crate::peer) fn convert(home: &Home, tree: &mut FirstTree, source: String) -> Result<(), Error> {
     // A second conversion would replace the catalog.
     if !home.stores_trees()? {
         let disk = home.disk()?;
         let failed = cannot("convert", &home.root);
-        let files = files_of(&disk, tree).map_err(&failed)?;
-        let present: BTreeSet<_> = files.iter().map(|file| file.content).collect();
+        // Only the old versions need it, and an adopted copy has none.
+        let present = if has_old_log(home) { contents_of(&disk, tree).map_err(&failed)? } else { BTreeSet::new() };
         let mut room = room::Room::new(home, &disk, &present)?;
         loop {
-            match prepare(home, &disk, tree, &files, &present) {
+            match prepare(home, &disk, tree, &present) {
                 Err(error) if is_full(&error) && room.make().map_err(&failed)? => {}
                 prepared => break prepared.map_err(&failed)?,
             }
@@ -45,47 +38,34 @@ pub(in crate::peer) fn convert(home: &Home, tree: &mut FirstTree, source: String
 }
 
 /// Makes all durable that format 2 needs. An earlier release can still use the directory afterwards.
-fn prepare(
-    home: &Home,
-    disk: &Disk,
-    tree: &mut FirstTree,
-    files: &[File],
-    present: &BTreeSet<ContentId>,
-) -> io::Result<()> {
-    let is_old = has_old_log(home);
-    let mut copies = BTreeSet::new();
-    if is_old {
-        // This corrects the ages of the versions that were stored while the clock was behind.
-        Calendar::open(Disk::open(&home.root)?, Clock { now: Time::ZERO, wall: wall_time() });
-        let mut store = Store::open(disk)?;
-        copies = store_copies(disk, &mut store)?;
-        store_leftovers(home, disk, &mut store)?;
-        store.remove_all_twins(disk)?;
+fn prepare(home: &Home, disk: &Disk, tree: &mut FirstTree, present: &BTreeSet<ContentId>) -> io::Result<()> {
+    if !has_old_log(home) {
+        return tree.establish(disk);
     }
+    // This corrects the ages of the versions that were stored while the clock was behind.
+    Calendar::open(Disk::open(&home.root)?, Clock { now: Time::ZERO, wall: wall_time() });
+    let mut store = Store::open(disk)?;
+    let copies = store_copies(disk, &mut store)?;
+    store_leftovers(home, disk, &mut store)?;
+    store.remove_all_twins(disk)?;
+
+    // This also restores the manifests of the present files, through which the old versions find their chunks.
     tree.establish(disk)?;
-    add_manifests(disk, files)?;
-    if is_old {
-        let mut list = items::list(home, disk, present)?;
-        // The copy of a current file is no old version, and must not displace one.
-        list.items.retain(|key, _| !(copies.contains(&key.content) && present.contains(&key.content)));
-        list.write(disk)?;
-    }
-    if is_old || !files.is_empty() {
-        flush(disk, files)?;
-    }
-    Ok(())
+    let mut list = items::list(home, disk, present)?;
+    // The copy of a current file is no old version, and must not displace one.
+    list.items.retain(|key, _| !(copies.contains(&key.content) && present.contains(&key.content)));
+    flush_items(disk, &list)?;
+    list.write(disk)
 }
 
-fn files_of(disk: &Disk, tree: &FirstTree) -> io::Result<Vec<File>> {
+fn contents_of(disk: &Disk, tree: &FirstTree) -> io::Result<BTreeSet<ContentId>> {
     let trees = tree.trees(disk);
-    let mut files = Vec::new();
-    trees.walk(&RelPath::root(), &trees.top(tree.root())?, &mut |path, entry| {
-        if let Body::File { size, content } = entry.body {
-            files.push(File { path: path.clone(), content, size });
-        }
+    let mut contents = BTreeSet::new();
+    trees.walk(&RelPath::root(), &trees.top(tree.root())?, &mut |_, entry| {
+        contents.extend(entry.content());
         Ok(())
     })?;
-    Ok(files)
+    Ok(contents)
 }
 
 /// Moves the files of `.sync/copies` into the store. Returns the contents that the store has lacked.
@@ -129,38 +109,14 @@ fn store_leftovers(home: &Home, disk: &Disk, store: &mut Store) -> io::Result<()
     Ok(())
 }
 
-/// Restores the manifests that a power failure has destroyed. The old versions find their chunks through them.
-fn add_manifests(disk: &Disk, files: &[File]) -> io::Result<()> {
-    let store = Store::default();
-    for File { path, content, size } in files {
-        if *size > WHOLE
-            && store.manifest(disk, *content)?.is_none()
-            // `verify` reports a file that is unreadable or damaged.
-            && let Ok(manifest) = hash(disk, path, *size)
-            && manifest.content() == *content
-        {
-            store.put_manifest(disk, &manifest)?;
-        }
-    }
-    Ok(())
-}
-
-/// Makes the store and the plain copy durable. A run that was cut has flushed neither.
-fn flush(disk: &Disk, files: &[File]) -> io::Result<()> {
-    if disk.can_sync_all(&RelPath::root()) && disk.sync_all().is_ok() {
-        return Ok(());
-    }
-    let mut paths: Vec<_> = files.iter().map(|file| file.path.clone()).collect();
-    for directory in [CHUNKS, FILES, MANIFESTS].into_iter().flat_map(directories) {
-        for name in disk.names(&directory)? {
-            paths.push(directory.with_suffix(&[b"/", &name[..]].concat()));
-        }
-    }
+/// Neither a run that was cut nor `sync-peer run` has flushed its old versions.
+fn flush_items(disk: &Disk, list: &OldItems) -> io::Result<()> {
     let device = disk.stat(&RelPath::root())?.device;
     let mut flush = Flush::new(disk);
-    for path in &paths {
-        flush.add_entry(device, path)?;
-        flush.add_name(device, path)?;
+    for key in list.items.keys() {
+        let path = item_path(key.kind, key.content);
+        flush.add_entry(device, &path)?;
+        flush.add_name(device, &path)?;
     }
     // An old version keeps its owner, who may be root.
     let failure = flush.finish()?.into_values().find(|error| error.kind() != io::ErrorKind::PermissionDenied);
