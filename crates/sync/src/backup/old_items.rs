@@ -46,7 +46,7 @@ pub(crate) enum Role {
 }
 
 impl Role {
-    const ALL: [Self; 4] = [Self::Plain, Self::Previous, Self::Last, Self::Current];
+    pub(crate) const ALL: [Self; 4] = [Self::Plain, Self::Previous, Self::Last, Self::Current];
 
     const fn name(self) -> &'static str {
         match self {
@@ -102,10 +102,6 @@ impl OldItems {
         self.items.contains_key(&Key { kind, content })
     }
 
-    pub(crate) fn bytes(&self) -> u64 {
-        self.items.values().map(|item| item.bytes).sum()
-    }
-
     /// Returns the items that have no role any more, the oldest first.
     pub(crate) fn unspared(&self, records: &Records, head: &Head) -> Vec<(Key, OldItem)> {
         let has_ended = |role: &Role| role.after(records, head.running.is_some()) == Role::Plain;
@@ -118,27 +114,6 @@ impl OldItems {
         }
         items.sort_by_key(|(_, item)| item.since);
         items
-    }
-
-    /// Expires the oldest unspared items that have at least `bytes` together, or all of them. Returns their size.
-    pub(crate) fn release_oldest(
-        &mut self,
-        disk: &impl FileSystem,
-        records: &Records,
-        head: &Head,
-        bytes: u64,
-    ) -> io::Result<u64> {
-        let mut released = 0;
-        let mut keys = Vec::new();
-        for (key, item) in self.unspared(records, head) {
-            if released >= bytes {
-                break;
-            }
-            released += item.bytes;
-            keys.push(key);
-        }
-        self.expire(disk, &keys)?;
-        Ok(released)
     }
 
     /// Drops items durably, and notes that the runs that need them have expired.

@@ -27,14 +27,14 @@ pub fn clean(home: &Home, limits: Limits, is_dry: bool) -> Result<Cleaned, Error
     let disk = home.disk()?;
     let failed = cannot("clean", &home.root);
     let (mut head, mut packs, mut records) = target::recover(&disk).map_err(&failed)?;
-    let warnings = conversion::clean_old_runs(home, retention.keep, &[])?;
+    conversion::clean_old_runs(home, retention.keep, &[])?;
 
     let mut stock = Stock { disk: &disk, packs: &mut packs, records: &mut records, head: &head };
     let cleaned = stock.clean_thoroughly(retention);
     if !Head::faults(&disk).is_empty() {
         head.write(&disk).map_err(&failed)?;
     }
-    Ok(Cleaned { warnings, ..cleaned.map_err(&failed)? })
+    cleaned.map_err(&failed)
 }
 
 fn preview(home: &Home, retention: Retention) -> Result<Cleaned, Error> {

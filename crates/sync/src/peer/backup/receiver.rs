@@ -356,7 +356,7 @@ impl Destination for Receiver {
         let mut warnings = self.warnings_of_omissions(home, report).map_err(io::Error::other)?;
         let keep = self.order.limits.in_force(home).map_err(io::Error::other)?;
         match conversion::clean_old_runs(home, keep, &self.forgotten_paths()) {
-            Ok(more) => warnings.extend(more),
+            Ok(()) => {}
             // After a success, the source would not repeat the paths to forget.
             Err(error) if !self.order.forget.is_empty() => return Err(io::Error::other(error)),
             Err(error) => warnings.push(format!("cannot remove old versions: {error}")),

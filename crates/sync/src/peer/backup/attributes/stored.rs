@@ -9,7 +9,7 @@ use std::{fs, io};
 use super::{Builder, List, ListId};
 use crate::folder::IgnoreRules;
 use crate::folder::attributes::Attributes;
-use crate::merge::{Entry, History, RelPath};
+use crate::merge::{Entry, History, RelPath, WallTime};
 use crate::peer::add_rules::pinned;
 use crate::peer::backup::kept;
 use crate::peer::backup::runs::{self, Run};
@@ -36,28 +36,29 @@ pub(in crate::peer) fn store(home: &Home, id: ListId, received: &[u8]) -> Result
     match read(home, id) {
         Ok(_) => Ok(()),
         Err(_) if ListId::of(received) == id => {
-            remove_expired(home)?;
+            remove_expired(home, WallTime(i64::MAX))?;
             home::write(&file(home, id), received)
         }
         Err(error) => Err(cannot("read", &file(home, id))(error)),
     }
 }
 
-/// Returns the runs whose lists may still be needed. All versions that only earlier runs have are gone.
-fn needing_lists(home: &Home, all: &[Run]) -> Result<Vec<Run>, Error> {
+/// Returns the runs whose lists may still be needed. All versions that only earlier runs have are gone. No run after `until` counts as
+/// expired.
+fn needing_lists(home: &Home, all: &[Run], until: WallTime) -> Result<Vec<Run>, Error> {
     let disk = home.disk()?;
-    let has_expired = |run: &Run| run.current_at().is_some() && kept::may_have_expired(&disk, run);
+    let has_expired = |run: &Run| run.current_at().is_some_and(|at| at <= until) && kept::may_have_expired(&disk, run);
     let first = all.iter().rposition(has_expired).filter(|_| expired_until(&disk).is_some()).unwrap_or(0);
     // The limits spare the last success.
     let first = all[..first].iter().rposition(|run| run.is_complete).unwrap_or(0);
     Ok(all[first..].to_vec())
 }
 
-/// Removes the lists that only expired runs have.
-pub(in crate::peer) fn remove_expired(home: &Home) -> Result<(), Error> {
+/// Removes the lists that only expired runs from before `until` have. A later run may have lost only a single large version.
+pub(in crate::peer) fn remove_expired(home: &Home, until: WallTime) -> Result<(), Error> {
     let all = runs::old(home)?;
     let lists = |runs: &[Run]| BTreeSet::from_iter(runs.iter().filter_map(|run| run.attributes));
-    for id in lists(&all).difference(&lists(&needing_lists(home, &all)?)) {
+    for id in lists(&all).difference(&lists(&needing_lists(home, &all, until)?)) {
         let _ = fs::remove_file(file(home, *id)); // an earlier run may have removed it
     }
     Ok(())
@@ -68,7 +69,7 @@ pub(in crate::peer) fn faults(home: &Home) -> Result<Vec<String>, Error> {
     if !runs::has_old_log(home) {
         return Ok(Vec::new());
     }
-    let runs = needing_lists(home, &runs::old(home)?)?;
+    let runs = needing_lists(home, &runs::old(home)?, WallTime(i64::MAX))?;
     let times = BTreeMap::from_iter(runs.iter().filter_map(|run| Some((run.attributes?, run.time))));
     let fault = |(id, time)| {
         Some(format!("the attributes of the run of {} cannot be read: {}", format_time(time), read(home, id).err()?))

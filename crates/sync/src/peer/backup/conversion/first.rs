@@ -45,6 +45,10 @@ impl Judge<'_> {
     fn known(&self, path: &RelPath, status: &Status) -> Known {
         let stat = stat_of(*status);
         let indexed = self.index.get(path);
+        // The rules decide about a file that they have ignored in the last run.
+        if indexed.is_some_and(|indexed| indexed.is_dormant) {
+            return Known::Unknown;
+        }
         let content = indexed.and_then(|indexed| indexed.on_disk().entry.content());
         if let Some(content) = content
             && stat.kind == Kind::File

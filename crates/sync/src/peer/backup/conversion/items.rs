@@ -11,7 +11,7 @@ use crate::peer::backup::runs::Ledger;
 use crate::peer::home::Home;
 
 /// Returns all items of the store, without duplicates.
-pub(super) fn stored(disk: &Disk) -> io::Result<BTreeMap<Key, Stat>> {
+fn stored(disk: &Disk) -> io::Result<BTreeMap<Key, Stat>> {
     let mut items = BTreeMap::new();
     for kind in [CHUNKS, FILES, MANIFESTS] {
         for directory in directories(kind) {
