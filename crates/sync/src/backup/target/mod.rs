@@ -26,6 +26,8 @@ mod rules;
 mod shared;
 mod stage;
 mod survey;
+#[cfg(test)]
+mod tests;
 mod transition;
 mod upload;
 
@@ -157,6 +159,7 @@ impl<D: BackupDisk> Destination for Target<D> {
         let mut notes = std::mem::take(&mut *lock(&self.shared.notes));
         state.close_batch(disk, &mut notes)?;
         layout::empty(disk, &RelPath::private(PARTIAL))?;
+        let hopeless_bytes = state.hopeless_bytes;
         let books = &mut state.books;
         books.record(disk, report.clone(), Ending::Ended)?;
         books.head.running = None;
@@ -166,6 +169,9 @@ impl<D: BackupDisk> Destination for Target<D> {
         match with_reserve(disk, || books.stock(disk).clean_after_run(self.shared.retention)) {
             Ok(cleaned) => notes.warnings.extend(cleaned.warnings),
             Err(error) => notes.warnings.push(format!("cannot remove old versions: {error}")),
+        }
+        if let Some(bytes) = hopeless_bytes {
+            notes.warnings.extend(books.stock(disk).warning_of_room(self.shared.retention, bytes));
         }
         // This comes last, because the removal of a link in the store changes the ctime of its name in the plain copy.
         books.head.checked = clock_of(disk)?;

@@ -113,8 +113,8 @@ impl<D: BackupDisk> Shared<D> {
         if state.batch()?.number == number { self.between_batches(&mut state, |_, _, _| Ok(())) } else { Ok(()) }
     }
 
-    /// Expires runs early, so that a file of `size` bytes fits. Returns true if that has freed something.
-    pub(super) fn make_room(&self, size: u64) -> io::Result<bool> {
+    /// Expires runs early, so that `size` bytes fit whose write has had this `error`. Returns true if that has freed something.
+    pub(super) fn make_room(&self, size: u64, error: &io::Error) -> io::Result<bool> {
         let bytes = size.saturating_add(SLACK_BYTES);
         let mut state = self.write();
         // Files of about the same size would otherwise each end a batch, and walk the trees in vain.
@@ -122,8 +122,9 @@ impl<D: BackupDisk> Shared<D> {
             return Ok(false);
         }
         self.between_batches(&mut state, |disk, state, notes| {
-            // The reserve gets its space back first.
-            let needed = bytes.saturating_add(reserve::spent(disk));
+            // The reserve gets its space back first. With a quota, the free space of the disk is of no use.
+            let unusable = if error.kind() == io::ErrorKind::QuotaExceeded { disk.space()? } else { 0 };
+            let needed = bytes.saturating_add(reserve::spent(disk)).saturating_add(unusable);
             let has_freed = match with_reserve(disk, || state.books.stock(disk).make_room(self.retention, needed)) {
                 Ok(cleaned) => {
                     notes.warnings.extend(cleaned.warnings);
@@ -135,7 +136,7 @@ impl<D: BackupDisk> Shared<D> {
                     false
                 }
             };
-            if !has_freed && disk.space()? < bytes {
+            if !has_freed && disk.space()? < needed {
                 state.hopeless_bytes = Some(bytes);
             }
             Ok(has_freed)
