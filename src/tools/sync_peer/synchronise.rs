@@ -30,6 +30,7 @@ use super::setup::{LATE, Mode, announce, config_of};
 use super::tally::Tally;
 use super::{advice, with};
 use crate::command::{Failure, Kind, OrFail, Output, escape, ready};
+use crate::sync::Notice;
 use crate::tools::remedies::of_sync;
 use crate::tools::{bind_failure, resolve};
 use netbelt_base::tcp;
