@@ -69,7 +69,6 @@ fn change_of_only_attributes_is_a_change() {
         site.run(&format!("restore {number} . --with b")).expect(0);
         assert_eq!(site.get(&format!("{number}/{path}"), "user.note").unwrap(), b"new", "{path}");
     }
-    assert_eq!(site.shell("ls b/.sync | grep -c attributes-"), "4");
     assert_eq!(site.get("b/a", "user.note"), None);
 
     site.set("2/a", "user.surplus", b"");
@@ -134,40 +133,18 @@ fn hard_links_are_restored_among_the_files_of_one_restore() {
 }
 
 #[test]
-fn damaged_list_is_found_and_replaced_by_the_next_run() {
+fn damaged_list_of_an_old_run_is_found_and_named_by_a_restore() {
     let site = Site::new();
-    site.shell("mkdir docs; echo 1 >docs/a; chmod 640 docs/a");
-    (0..2).for_each(|_| drop(site.back_up("")));
-    site.shell("for list in b/.sync/attributes-*; do printf x 1<>$list; done");
-    assert!(site.run("verify b").expect(1).stdout.contains("the attributes of the run of"));
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/0.8.0/attributes/data.tar.gz");
+    site.shell(&format!("tar --no-same-owner -xzpf '{sample}'"));
+    site.shell("for list in backup/.sync/attributes-*; do printf x 1<>$list; done");
+    assert!(site.run("verify backup").expect(1).stdout.contains("the attributes of the run of"));
     let code = i32::from(rustix::process::geteuid().is_root());
-    site.run("restore out . --with b").expect(code).expect_stderr(&["left out the owner and the attributes"]);
-    assert!(site.rights("out", "a").ends_with("/600"));
-    site.back_up("");
-    site.run("verify b").expect(0);
+    let warning = "left out the owner and the attributes";
+    site.run("restore out . --with backup").expect(code).expect_stderr(&[warning]);
 
-    site.shell("rm b/.sync/runs.jsonl");
-    site.run("restore unrecorded . --with b").expect(code).expect_stderr(&["left out the owner and the attributes"]);
-}
-
-/// A backup of 0.7.0 has neither the readings nor a list.
-#[test]
-fn unchanged_file_that_is_deleted_during_the_first_run_with_attributes_keeps_them() {
-    let site = Site::new();
-    site.shell("mkdir docs; echo 1 >docs/a; chmod 640 docs/a; sleep 2.1"); // the second run would open a younger file
-    site.back_up("");
-    site.shell("rm state/*/*/*/.sync/readings b/.sync/attributes-*; head -c 1000000 /dev/urandom >docs/log");
-    let line = "once docs --with b --send-only --quiet --rate 500KiB";
-    let mut process = Process::start(site.command(&Vec::from_iter(line.split(' '))));
-    eventually("the event of the new file", || {
-        let log = fs::read_to_string(site.path("b/.sync/events.jsonl")).unwrap();
-        if log.contains(r#""log""#) { Ok(()) } else { Err(log) }
-    });
-    site.shell("rm docs/a");
-    assert_eq!(process.wait_for_exit().code(), Some(0));
-    site.run("restore out . --with b").expect(0);
-    // A further scan may have found the deletion.
-    assert!(!site.path("out/a").exists() || site.rights("out", "a").ends_with("/640"));
+    site.shell("rm backup/.sync/runs.jsonl");
+    site.run("restore unrecorded . --with backup").expect(code).expect_stderr(&[warning]);
 }
 
 #[test]

@@ -42,6 +42,24 @@ fn existing_target_gets_the_owner_but_no_right_for_another_group() {
 }
 
 #[test]
+fn target_may_contain_the_backup_which_stays_as_it_is() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/disk out; echo 1 >docs/a; echo 2 >docs/disk/a");
+    site.back_up("");
+    site.shell("mv b out/disk");
+    let result = site.run("restore out . --with out/disk").expect(1).expect_stderr(&["disk/a: the backup is at"]);
+    assert_eq!(result.stdout, "a\n");
+    assert_eq!(site.shell("cat out/a out/disk/a; ls out/disk"), "1 1 a disk");
+    assert!(site.rights("out", "disk").ends_with("/700"));
+    for target in ["out/disk", "out/disk/new"] {
+        assert!(
+            site.run(&format!("restore {target} a --with out/disk")).stderr.contains("contains the other"),
+            "{target}"
+        );
+    }
+}
+
+#[test]
 fn existing_target_keeps_its_acls_and_gets_none() {
     let Some(site) = Site::with_attribute(ACCESS) else { return };
     site.shell("mkdir docs; mkdir -m 755 plain own same; echo 1 >docs/a");

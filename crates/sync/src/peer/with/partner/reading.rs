@@ -1,5 +1,6 @@
 //! The commands that only read the other directory: `restore`, `ls`, `runs` and `verify`.
 
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
@@ -34,12 +35,21 @@ impl Partner {
     ) -> Result<(), PartnerError> {
         let (mut ssh, sides) = self.greet().await?;
         let [ours, theirs] = sides.located();
-        side::check_apart(ours, theirs)?;
+        let mut backup_inside = None;
+        if let Err(nested) = side::check_apart(ours, theirs) {
+            // A backup may lie in its source, as a disk does below `/`.
+            let inside = path_below(&self.dir, Path::new(&sides.there.path));
+            if inside.is_none() || !sides.there.is_backup() {
+                return Err(nested.into());
+            }
+            backup_inside = inside;
+        }
         self.check_prepared(&sides)?;
         // The owner of a backup can change its files and its lists.
         options.allows_privileges |= self.target.host.is_none() && is_roots(Path::new(&sides.there.path));
         let restore = Restore {
             root: &self.dir,
+            backup_inside,
             mode: sides.there.source_mode.or(sides.there.mode),
             is_backup: sides.there.is_backup() && !selections.iter().any(|selection| selection.reverted),
             form: Form { with_attributes: true, compresses: options.compresses && self.target.host.is_some() },
@@ -100,6 +110,13 @@ impl Partner {
         ssh.close().await;
         Ok(answer)
     }
+}
+
+/// Returns the path of `inner` in `outer`, unless they are the same.
+fn path_below(outer: &Path, inner: &Path) -> Option<RelPath> {
+    let inner = inner.canonicalize().ok()?;
+    let rest = inner.strip_prefix(outer.canonicalize().ok()?).ok()?;
+    RelPath::from_slice(rest.as_os_str().as_bytes()).ok()
 }
 
 /// Returns true if only root can change the backup, or put another one in its place.

@@ -40,9 +40,12 @@ pub use terms::{Outcome, RestoreOptions, Selection};
 use top::Top;
 
 const OUTDATED: &str = "its last version has never arrived in the other directory, so an earlier one was used";
+const IN_BACKUP: &str = "the backup is at this place now: restore it into another directory";
 
 pub(super) struct Restore<'a> {
     pub(super) root: &'a Path,
+    /// The path of the backup, if `root` contains it.
+    pub(super) backup_inside: Option<RelPath>,
     /// The permissions for `root` if the selected run has none.
     pub(super) mode: Option<u32>,
     pub(super) is_backup: bool,
@@ -57,6 +60,15 @@ pub(super) async fn list(ssh: &mut Ssh, selection: &Selection) -> Result<Vec<(Re
     let listing = Listing::request(ssh, selection, Form { with_attributes: true, compresses: false }).await?;
     listing::end_query(ssh).await?;
     Ok(listing.into_items(&selection.path))
+}
+
+/// Removes the versions that would change `backup` or move it away. Returns the paths that the user misses because of that.
+fn spare(backup: &RelPath, versions: &mut Vec<Version>) -> Vec<RelPath> {
+    versions.retain(|version| version.path != *backup || !version.node.is_directory());
+    let is_in_the_way = |Version { path, node, .. }: &mut Version| {
+        path == backup || path.is_below(backup) || (backup.is_below(path) && !node.is_directory())
+    };
+    versions.extract_if(.., is_in_the_way).map(|version| version.path).collect()
 }
 
 impl Restore<'_> {
@@ -97,6 +109,11 @@ impl Restore<'_> {
             // A path that is selected comes before the same path as a mere parent.
             versions.sort_by(|a: &Version, b| a.path.cmp(&b.path).then(a.is_parent.cmp(&b.is_parent)));
             versions.dedup_by(|later, first| later.path == first.path);
+        }
+        if let Some(backup) = &self.backup_inside {
+            for path in spare(backup, &mut versions) {
+                report(&path, Outcome::Failed(IN_BACKUP.to_owned()));
+            }
         }
 
         let change_of_top = Top::of(root, selections);
