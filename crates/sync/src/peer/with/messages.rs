@@ -14,12 +14,10 @@ use super::side::Place;
 use crate::peer::always_true::AlwaysTrue;
 use crate::peer::backup::identity::Identity;
 use crate::peer::backup::limits::Limits;
-use crate::peer::backup::runs::Run;
 use crate::peer::backup::{receiver, wire};
 use crate::peer::compare::Direction;
 use crate::peer::engine::Config;
 use crate::peer::error::Error;
-use crate::peer::home::Home;
 use crate::peer::paths::Name;
 use crate::sync::{Copies, Keep};
 use netbelt_base::line_reader::{Line, LineReader};
@@ -84,11 +82,9 @@ pub(super) enum Query {
     Verify { reports_progress: bool },
     /// The agent sets a list of paths aside at its start.
     SetAside,
-    /// The digest of the events comes back, or `null` if the directory needs an engine.
-    AtRest { settings: Settings },
-    /// Follows an `AtRest` whose digest has matched. The agent records the run, and its warnings come back.
-    Record { run: Run },
-    /// Like `AtRest`, for a run in both directions with the caller of this id.
+    /// Only the source of a backup of 0.8.0 sends this. The agent refuses it with a remedy.
+    AtRest,
+    /// The digest of the events comes back, or `null` if a run in both directions with the caller of this id needs an engine.
     PeerAtRest { settings: Settings, id: String },
     /// Follows a `PeerAtRest` whose digest has matched. The agent dates the run, and `null` comes back.
     PeerUnchanged,
@@ -128,7 +124,7 @@ pub(super) struct Start {
     /// The rules to add to `.sync/ignore`.
     pub(super) local_rules: Vec<String>,
     pub(super) standby_rules: Vec<String>,
-    /// That of the caller's directory, for a backup to store. It must be present, so that the start of an old caller fails.
+    /// Only 0.8.0 uses this, for a backup. It must be present, so that the start of an old caller fails.
     #[serde(deserialize_with = "Option::deserialize")]
     pub(super) identity: Option<Identity>,
 }
@@ -191,11 +187,6 @@ impl Settings {
 
     pub(super) fn copies(&self) -> Copies {
         self.keeps_copies.map_or(Copies::Shared, |keeps| if keeps { Copies::Always } else { Copies::Never })
-    }
-
-    /// Returns the limits of the backup `home` for this caller.
-    pub(super) fn keep_of_backup(&self, home: &Home) -> Result<Keep, Error> {
-        if self.direction == Direction::SendOnly { self.limits } else { Limits::default() }.in_force(home)
     }
 }
 
