@@ -186,6 +186,8 @@ class Trial:
     def upgrade(self, old: Path, new: Path) -> None:
         direction = self.rng.choice(["backup", "backup", "pull", "two-way"])
         caller, agent = self.rng.choice([(new, new), (new, new), (new, old), (old, new)])
+        if direction == "backup":
+            caller, agent = new, new  # a run needs the same format on both sides
         if self.sync(direction, "old", old, old).returncode != 0:
             return
         before = self.received("old", "first")

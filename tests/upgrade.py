@@ -273,6 +273,27 @@ def mix_dht():
     print("each release reads the DHT's values of the other")
 
 
+def mix_backup(here, there, source, backup, restored):
+    """A run needs the same format on both sides, and otherwise changes nothing. The new release restores from either host."""
+
+    def has_trees(build):
+        probe = f"{backup}-{'old' if build == OLD else 'new'}"
+        output(build, "sync-peer", "once", "-q", source, "--with", probe, "--send-only")
+        return json.loads(Path(probe, ".sync/folder.json").read_text())["format"] > 1
+
+    run = ["once", "-q", source, "--with", f"host:{backup}", "--send-only"]
+    if has_trees(here) == has_trees(there):
+        for _ in range(2):  # the second run finds the backup unchanged
+            output(here, "sync-peer", *run)
+    else:
+        refused = subprocess.run([f"{here}/sync-peer", *run], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60)
+        assert refused.returncode == 5 and "--bring" in refused.stderr, refused
+        assert not Path(backup, "e.txt").exists()
+        output(there, "sync-peer", *run)
+    output(NEW, "sync-peer", "restore", restored, ".", "--with", f"host:{backup}")
+    assert Path(restored, "e.txt").read_text() == "e"
+
+
 def mix_sync():
     home = Path(HOME.name)
     ssh = home / "ssh"
@@ -284,10 +305,7 @@ def mix_sync():
             (home / name / side / f"{side}.txt").write_text(side)
         a, b, c, d, e, backup, restored = (str(home / name / side) for side in [*"abcde", "backup", "restored"])
         output(here, "sync-peer", "once", "-q", a, "--with", f"host:{b}", "--prefer=newer")
-        for _ in range(2):  # the second run finds the backup unchanged
-            output(here, "sync-peer", "once", "-q", e, "--with", f"host:{backup}", "--send-only")
-        output(here, "sync-peer", "restore", restored, ".", "--with", f"host:{backup}")
-        assert Path(restored, "e.txt").read_text() == "e"
+        mix_backup(here, there, e, backup, restored)
 
         ids = [json.loads(output(build, "sync-peer", "init", "--json", side, "--folder=shared"))["id"] for build, side in [(here, c), (there, d)]]
         output(here, "sync-peer", "trust", c, ids[1])
@@ -296,7 +314,7 @@ def mix_sync():
         output(here, "sync-peer", "once", "-q", c, f"--peer=127.0.0.1:{PORTS[0]}", "--listen=127.0.0.1:0", "--no-discovery")
         assert [Path(side, f"{other}.txt").read_text() for side, other in [(a, "b"), (b, "a"), (c, "d"), (d, "c")]] == list("badc")
         end_processes()
-    print("sync-peer works with each release on each side of --with, of a backup and of a direct link")
+    print("sync-peer works with each release on each side of --with, of a restore and of a direct link")
 
 
 def end_processes():

@@ -39,8 +39,9 @@ def keep_working(program: Program, interval: float, stop: threading.Event, witne
         program.work()
 
 
-def differences(below: str) -> list[str]:
-    options = ["-naHAXi", "-OJ", "--no-D", "--checksum", "--delete"]
+def differences(below: str, is_previous: bool) -> list[str]:
+    # 0.8.0 has kept neither special files nor the times of directories and links.
+    options = ["-naHAXi", "--checksum", "--delete", *(["-OJ", "--no-D"] if is_previous else [])]
     return [f"rsync: {line}" for line in run("rsync", *options, f"{HOME / below}/", RESTORED / below).splitlines()]
 
 
@@ -110,9 +111,9 @@ class Life:
             self.kept[record["time"]] = self.restore()
             faults = witness.judge(self.kept[record["time"]])
         if not busy:
-            faults += differences(".")
+            faults += differences(".", previous is not None)
         elif any(isinstance(program, programs.Service) for program in resting):
-            faults += differences("service")
+            faults += differences("service", previous is not None)
         for program, state in states.items():
             if lines := list(difflib.unified_diff(state.splitlines(), program.read(RESTORED).splitlines(), n=0))[3:]:
                 faults += [f"{type(program).__name__} was at rest, but finds another state:", *lines[:10]]

@@ -56,7 +56,7 @@ fn route(peer: Peer) -> Option<Route> {
 }
 
 /// Quotes a path for the shell, and keeps it from looking like an option.
-fn operand(path: &Path) -> String {
+pub(super) fn operand(path: &Path) -> String {
     let path = path.as_os_str().as_bytes();
     let prefix: &[u8] = if path.starts_with(b"-") { b"./" } else { b"" };
     quote(&[prefix, path].concat()).into_owned()

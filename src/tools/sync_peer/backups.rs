@@ -87,9 +87,7 @@ fn with(link: &Link) -> String {
 /// Describes the directory if it is a backup, and each backup of it. Returns an object for each, and the lines of all.
 pub(super) fn status(origin: &Origin) -> Result<(Vec<Value>, String), Failure> {
     let (mut objects, mut lines) = (Vec::new(), Vec::new());
-    if let Some(own) = &origin.own
-        && own.source().map_err(of_sync)?.is_some()
-    {
+    if let Some(own) = origin.as_backup().map_err(of_sync)? {
         let (stored, in_force) =
             (Limits::stored(own).map_err(of_sync)?, Limits::default().in_force(own).map_err(of_sync)?);
         let (keep, max_size) = (stored.keep.map(|_| in_force.age), Limits::max_size_of(in_force.bytes));
@@ -99,8 +97,19 @@ pub(super) fn status(origin: &Origin) -> Result<(Vec<Value>, String), Failure> {
             _ => format!("{age:?}"),
         });
         let size = max_size.map_or_else(|| "not set".to_owned(), |bytes| BinaryBytes(bytes).to_string());
-        lines.push(format!("is a backup: --keep {age}, --max-size {size}"));
+        let periods =
+            [("weekly", stored.keep_weekly), ("monthly", stored.keep_monthly), ("yearly", stored.keep_yearly)];
+        let mut line = format!("is a backup: --keep {age}, --max-size {size}");
+        for (period, count) in periods {
+            if let Some(count @ 1..) = count {
+                line += &format!(", --keep-{period} {count}");
+            }
+        }
+        lines.push(line);
         let mut object = describe(own, &mut lines)?;
+        for (period, count) in periods {
+            object[format!("keep_{period}")] = count.unwrap_or_default().into();
+        }
         (object["keep_seconds"], object["max_size_bytes"]) = (keep.map(|age| age.as_secs()).into(), max_size.into());
         objects.push(object);
     }

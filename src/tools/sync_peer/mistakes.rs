@@ -8,7 +8,7 @@ use netbelt_sync::peer::compare::Direction;
 use netbelt_sync::peer::home::Home;
 use netbelt_sync::peer::with::Target;
 
-use super::args::{Args, Command, Prefer, Run};
+use super::args::{Args, Command, Pair, Prefer, Run};
 use crate::command::Failure;
 use crate::pool::quote::quote;
 
@@ -46,6 +46,9 @@ pub(super) fn check(command: &Command) -> Result<(), Failure> {
             };
             Some(format!("{dir} is not a directory on this machine: run {remedy}"))
         }
+        Command::Trust { dir, .. } | Command::Pair(Pair { dir, .. }) if is_backup(dir) => {
+            Some(format!("{} is a backup, which has no peers: to copy it, use rsync -aH between runs", quoted(dir)))
+        }
         _ => None,
     };
     mistake.map(Failure::usage).map_or(Ok(()), Err)
@@ -75,9 +78,13 @@ fn mistake(verb: &str, run: &Run) -> Option<String> {
             _ => {}
         }
     }
-    let is_backup = |dir: &Path| Home::open(dir).and_then(|home| home.source()).is_ok_and(|source| source.is_some());
-    let is_mirror =
-        |dir: &&PathBuf| !is_backup(dir) && Home::open(dir).and_then(|home| home.is_mirror()).unwrap_or(false);
+    if let Some(dir) = dirs().find(|dir| is_backup(dir)).map(quoted) {
+        return Some(format!(
+            "{dir} is a backup, which only receives: run sync-peer {verb} SOURCE --with {dir} --send-only. To copy it, use \
+             rsync -aH between runs"
+        ));
+    }
+    let is_mirror = |dir: &&PathBuf| Home::open(dir).and_then(|home| home.is_mirror()).unwrap_or(false);
     if let Some(dir) = dirs().filter(|_| run.direction() == Direction::Both && !run.end_mirror).find(is_mirror) {
         return Some(format!("{} is a mirror: add --receive-only, or --end-mirror to send its changes", quoted(dir)));
     }
@@ -88,9 +95,6 @@ fn mistake(verb: &str, run: &Run) -> Option<String> {
         (_, true, Some(Prefer::Here | Prefer::Newer)) => {
             Some("with --receive-only, DIR never wins: use --prefer there".to_owned())
         }
-        (_, false, _) => dirs().find(|dir| is_backup(dir)).map(quoted).map(|dir| {
-            format!("{dir} is a backup, which only receives: run sync-peer {verb} SOURCE --with {dir} --send-only")
-        }),
         _ => None,
     }
 }
@@ -117,6 +121,10 @@ fn advice(verb: &str, run: &Run) -> String {
 /// Returns true if `dir` has met all its peers through `--with`.
 fn uses_with(dir: &Path) -> bool {
     Home::open(dir).and_then(|home| home.peers()).is_ok_and(|peers| peers.values().all(|peer| !peer.places.is_empty()))
+}
+
+fn is_backup(dir: &Path) -> bool {
+    Home::open(dir).and_then(|home| home.source()).is_ok_and(|source| source.is_some())
 }
 
 fn is_remote(dir: &Path) -> bool {

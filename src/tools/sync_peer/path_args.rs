@@ -79,9 +79,9 @@ pub(super) fn path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result
     let rest = normalise(rest, path);
     match (&whole, &rest) {
         // The argument `dir/x` is ambiguous: it can mean `x` in the synchronised directory, or `x` in a subdirectory that is also named
-        // `dir`. Choose the second meaning if the event log contains that path or a path below it.
+        // `dir`. Choose the second meaning if the directory has had that path or a path below it.
         (Ok(whole_path), Ok(rest)) if whole_path != rest => {
-            if is_logged_in(dir, whole_path)? {
+            if has_had(dir, whole_path)? {
                 whole
             } else {
                 reject_root(rest.clone(), path)
@@ -101,7 +101,7 @@ pub(super) fn unambiguous_path_in(dir: &Path, below: Option<&OsStr>, path: &OsSt
     let other =
         absolute(Path::new(path)).strip_prefix(absolute(dir)).ok().and_then(|other| normalise(other, path).ok());
     let Some(other) = other.filter(|other| *other != found) else { return Ok(found) };
-    if is_logged_in(dir, &other)? {
+    if has_had(dir, &other)? {
         let (dir, path) = (dir.display(), path.to_string_lossy());
         return Err(Failure::usage(format!(
             "'{path}' can mean {dir}/{found} or {dir}/{other}: pass the absolute path of the file"
@@ -110,14 +110,8 @@ pub(super) fn unambiguous_path_in(dir: &Path, below: Option<&OsStr>, path: &OsSt
     Ok(found)
 }
 
-fn is_logged_in(dir: &Path, path: &RelPath) -> Result<bool, Failure> {
-    Origin::open(dir).map_or(Ok(false), |origin| is_logged(origin.home(), path))
-}
-
-/// Returns true if the event log contains `path` or a path below it.
-pub(super) fn is_logged(home: &Home, path: &RelPath) -> Result<bool, Failure> {
-    let paths = home.read_log(false).map_err(of_sync)?.paths();
-    Ok(paths.range(path..).next().is_some_and(|at| at == path || at.is_below(path)))
+fn has_had(dir: &Path, path: &RelPath) -> Result<bool, Failure> {
+    Origin::open(dir).map_or(Ok(false), |origin| origin.has_had(path).map_err(of_sync))
 }
 
 /// Fails if the path `found` is the synchronised directory itself. This catches a script that passes DIR twice by mistake.

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::io;
 
 use netbelt_sync::peer::backup::origin::Origin;
+use netbelt_sync::peer::backup::overview::Overview;
 use netbelt_sync::peer::home::Home;
 use netbelt_sync::peer::past::{history_bytes, size_of};
 use netbelt_sync::peer::paths::{path_and_reason, path_event, put_path};
@@ -24,25 +26,75 @@ use crate::tools::remedies::of_sync;
 /// Maximum number of waiting paths in the text of `status`.
 const MAX_WAITING_LINES: usize = 20;
 
+/// The files of a directory, and its own data.
+#[derive(Default)]
+struct Holdings {
+    all: Amount,
+    /// The files that differ from the log or from the last run. Counted only if no process is running.
+    different: Amount,
+    conflicts: usize,
+    log_bytes: u64,
+    /// The reason why the ignore rules are unknown.
+    bad_rules: Option<io::Error>,
+}
+
+impl Holdings {
+    fn of(home: &Home, is_running: bool) -> Result<Self, Error> {
+        let overview = if home.is_link() {
+            Overview::of_source(home)?
+        } else if home.stores_trees()? {
+            Ok(Overview::of_backup(home)?)
+        } else {
+            return Self::of_log(home, is_running);
+        };
+        Ok(match overview {
+            Ok(Overview { all, changed, catalog_bytes }) => {
+                Self { all, different: changed, log_bytes: catalog_bytes, ..Self::default() }
+            }
+            Err(error) => Self { bad_rules: Some(error), ..Self::default() },
+        })
+    }
+
+    fn of_log(home: &Home, is_running: bool) -> Result<Self, Error> {
+        let history = home.read_log(false)?;
+        let disk = home.disk()?;
+        let tree = history.tree();
+        let log_bytes = sync::log_bytes(&disk).map_err(home.read_error())?;
+        let mut holdings = Self { conflicts: tree.conflicts().count(), log_bytes, ..Self::default() };
+        for size in tree.iter().filter_map(|(_, node)| size_of(&node.entry)) {
+            holdings.all.add_file(size);
+        }
+        if !is_running {
+            let (rules, _) = IgnoreRules::read(&disk).unwrap_or_else(|error| {
+                holdings.bad_rules = Some(error);
+                Default::default()
+            });
+            holdings.different = verify::count_mismatches(&disk, tree, &rules);
+        }
+        Ok(holdings)
+    }
+}
+
 pub(super) async fn status(origin: &Origin, output: &Output) -> Result<(), Failure> {
     let home = origin.running();
-    let history = home.read_log(false).map_err(of_sync)?;
-    let (now, unreachable) = match control::verified_status(home).await {
-        Err(error @ Error::Unreachable(..)) => (None, Some(error.to_string())),
-        now => (now.map_err(of_sync)?, None),
+    let stores_trees = home.stores_trees().map_err(of_sync)?;
+    let (now, unreachable) = if stores_trees {
+        // Only the source of a run has a control socket.
+        (None, home.is_running().then(|| "a run or gc is under way".to_owned()))
+    } else {
+        match control::verified_status(home).await {
+            Err(error @ Error::Unreachable(..)) => (None, Some(error.to_string())),
+            now => (now.map_err(of_sync)?, None),
+        }
     };
     let (runs, has_answered) = (now.is_some(), matches!(now, Some(Ok(_))));
     let mut now = now.and_then(Result::ok).unwrap_or_default();
-    let (tree, disk, mut all) = (history.tree(), home.disk().map_err(of_sync)?, Amount::default());
-    tree.iter().filter_map(|(_, node)| size_of(&node.entry)).for_each(|size| all.add_file(size));
-    let conflicts = tree.conflicts().count();
-    let log = sync::log_bytes(&disk).map_err(home.read_error()).map_err(of_sync)?;
+    let Holdings { all, different, conflicts, log_bytes: log, bad_rules } =
+        Holdings::of(home, runs).map_err(of_sync)?;
     if !runs {
-        let (rules, _) = IgnoreRules::read(&disk).unwrap_or_else(|error| {
-            now.skipped.push(path_event("skip", &RelPath::root(), json!({ "why": error.to_string() })));
-            Default::default()
-        });
-        now.left = verify::count_mismatches(&disk, tree, &rules);
+        now.skipped
+            .extend(bad_rules.map(|error| path_event("skip", &RelPath::root(), json!({ "why": error.to_string() }))));
+        now.left = different;
     }
     let kept = history_bytes(home).map_err(home.read_error()).map_err(of_sync)?;
     let is_mirror = home.is_mirror().map_err(of_sync)?;
@@ -87,11 +139,15 @@ pub(super) async fn status(origin: &Origin, output: &Output) -> Result<(), Failu
         match (runs, left.files) {
             _ if let Some(why) = &unreachable => text += &format!("\n{why}"),
             (false, 0) => text += stopped,
+            (false, _) if home.is_link() || stores_trees => {
+                text += &format!("{stopped}\nchanged since the last run: {left}")
+            }
             (false, _) => {
                 text += &format!("{stopped}\ndifferent from the log: {left} (changed here, or not received yet)");
             }
             (true, 0) if now.settled || !now.waiting.is_empty() => {}
             (true, 0) => text += "\nchecking for changes",
+            (true, _) if home.is_link() => text += &format!("\nstill to send: {left}"),
             (true, _) => text += &format!("\nstill missing here: {left}"),
         }
         if let [first, others @ ..] = &now.unwatched[..] {
@@ -165,12 +221,10 @@ fn print_summary(all: Amount, different: u64, output: &Output) -> Result<(), Fai
     output.result(&json, || format!("{all}: {}", counted(different, "difference")))
 }
 
-fn mismatch(dir: &dyn Display, is_damaged: bool, is_backup: bool, is_link: bool) -> Failure {
+fn mismatch(dir: &dyn Display, is_damaged: bool, is_backup: bool) -> Failure {
     Failure::new(Kind::No, format!("{dir} does not match its log")).remedy(match is_damaged {
         true if is_backup => ". Move the damaged files away, and run the backup again",
         false if is_backup => ". A complete run of the backup repairs current files, but no old versions",
-        true if is_link => ". Get the damaged files back with sync-peer restore DIR PATH --with BACKUP",
-        false if is_link => ". The next run backs up these changes",
         true => ". Read docs/sync-peer.md#repair-damaged-files before you start sync-peer run",
         false => ". Start sync-peer run to fetch missing files and to send changed ones",
     })
@@ -185,12 +239,12 @@ pub(super) fn verify(home: &Home, bar: &Bar, output: &Output) -> Result<(), Fail
     let (all, is_damaged) = verify::verify(home, differs, |left| bar.show(left)).map_err(|Aborted(failure)| failure)?;
     print_summary(all, different, output)?;
     let is_backup = home.source().map_err(of_sync)?.is_some();
-    if different == 0 { Ok(()) } else { Err(mismatch(&home.root.display(), is_damaged, is_backup, home.is_link())) }
+    if different == 0 { Ok(()) } else { Err(mismatch(&home.root.display(), is_damaged, is_backup)) }
 }
 
 pub(super) fn print_verified(target: &Target, verified: &Verified, output: &Output) -> Result<(), Failure> {
     let Verified { differences, amount, is_damaged, is_backup } = verified;
     differences.iter().try_for_each(|(path, what)| print_difference(path, what, output))?;
     print_summary(*amount, differences.len() as u64, output)?;
-    if differences.is_empty() { Ok(()) } else { Err(mismatch(target, *is_damaged, *is_backup, false)) }
+    if differences.is_empty() { Ok(()) } else { Err(mismatch(target, *is_damaged, *is_backup)) }
 }

@@ -7,8 +7,6 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use netbelt_sync::peer::backup::limits::Limits;
-use netbelt_sync::peer::backup::link::{Link, Route};
-use netbelt_sync::peer::backup::origin::before_last_change;
 use netbelt_sync::peer::compare::Direction;
 use netbelt_sync::peer::home::Home;
 use netbelt_sync::peer::paths::{path_event, put_path};
@@ -25,7 +23,6 @@ use crate::command::batch::Batch;
 use crate::command::{Failure, Kind, Output};
 use crate::merge::RelPath;
 use crate::tools::counted;
-use crate::tools::remedies::of_sync;
 
 impl RemoteProgram {
     /// Returns a partner for a command that only reads `target`.
@@ -137,17 +134,6 @@ impl Restore<'_> {
             tracing::info!("{} already has this version: --at selects an earlier one", names("'"));
         }
         Ok(())
-    }
-
-    /// `restore` without `--with` on a source, whose old versions are only in its backup.
-    pub(super) async fn run_on_source(mut self, link: &Link) -> Result<(), Failure> {
-        let Route { with, bring, remote_path } = link.record.route.clone();
-        let target = Target::parse(with).map_err(Failure::local)?;
-        for selection in self.selections.iter_mut().filter(|selection| selection.at.is_none()) {
-            selection.at = before_last_change(&link.home, &selection.path).map_err(of_sync)?;
-        }
-        tracing::info!("restoring from {target}");
-        self.run(&link.home.root, &target, &RemoteProgram { bring, remote_path }).await
     }
 
     fn report(&self, counts: &mut Counts, lines: &Lines<'_>, path: &RelPath, outcome: Outcome) {

@@ -122,7 +122,7 @@ async fn synchronise_one(
     {
         return match mode.once {
             Some(timeout) => super::back_up::once(&run, target, timeout, &mode, printer, output).await,
-            None => todo!("continuous_backup::run"),
+            None => super::continuous_backup::run(run, mode, printer, output).await,
         };
     }
     let Mode { once, stop, shows_progress, shows_ready, is_plain } = mode;

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use socket2::{Domain, SockAddr, Socket, Type};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpStream, UnixListener, UnixStream};
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{Semaphore, SetOnce, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -152,12 +153,38 @@ const fn may_command(client: u32, server: u32) -> bool {
     client == server || client == ROOT
 }
 
+/// A request, and the place for its response.
+pub(super) struct Call {
+    pub(super) request: Request,
+    pub(super) reply_to: oneshot::Sender<Response>,
+}
+
+/// The part of the process that answers.
+#[derive(Clone)]
+enum Server {
+    Engine {
+        inputs: Sender<Input>,
+        connections: Arc<SetOnce<Arc<Connections>>>,
+    },
+    /// The source of a backup, which has no connections of peers.
+    Source(UnboundedSender<Call>),
+}
+
 /// Binds the control socket, and spawns a task that serves requests until the process exits. The caller must hold the lock of `dir`.
 pub(super) fn serve(
     dir: &Path,
     to_engine: Sender<Input>,
     connections: Arc<SetOnce<Arc<Connections>>>,
 ) -> io::Result<()> {
+    spawn_server(dir, Server::Engine { inputs: to_engine, connections })
+}
+
+/// Like [`serve`], for the link of a backup.
+pub(super) fn serve_link(link: &Home, calls: UnboundedSender<Call>) -> io::Result<()> {
+    spawn_server(&link.base, Server::Source(calls))
+}
+
+fn spawn_server(dir: &Path, server: Server) -> io::Result<()> {
     let mut acceptor = Acceptor::new(Listener::on_disk(dir).or_else(|error| {
         tracing::debug!("cannot create .sync/control, so a socket outside the directory is used: {error}");
         Listener::outside(dir)
@@ -167,9 +194,9 @@ pub(super) fn serve(
         loop {
             let turn = Arc::clone(&turns).acquire_owned().await.ok(); // the semaphore is never closed
             let (stream, ()) = acceptor.next().await;
-            let (to_engine, connections) = (to_engine.clone(), Arc::clone(&connections));
+            let server = server.clone();
             tokio::spawn(async move {
-                if let Err(error) = serve_connection(stream, &to_engine, &connections).await {
+                if let Err(error) = serve_connection(stream, &server).await {
                     tracing::debug!("cannot answer a request of another command: {error}");
                 }
                 drop(turn);
@@ -179,17 +206,15 @@ pub(super) fn serve(
     Ok(())
 }
 
-async fn serve_connection(
-    stream: TcpStream,
-    to_engine: &Sender<Input>,
-    connections: &SetOnce<Arc<Connections>>,
-) -> io::Result<()> {
+async fn serve_connection(stream: TcpStream, server: &Server) -> io::Result<()> {
     let (reads, mut writes) = stream.into_split();
     let mut lines = LineReader::new(BufReader::new(reads), MAX_REQUEST_BYTES);
     let Some(Line::Whole(line) | Line::Unterminated(line)) = lines.next_line().await? else {
         return Err(ErrorKind::InvalidData.into());
     };
-    if line == TUNNEL.as_bytes() {
+    if let Server::Engine { connections, .. } = server
+        && line == TUNNEL.as_bytes()
+    {
         return connections
             .wait()
             .await
@@ -199,7 +224,11 @@ async fn serve_connection(
     }
     let request = serde_json::from_slice(&line)?;
     let (reply_to, answer) = oneshot::channel();
-    let _ = to_engine.send(Input::Request { request, reply_to }); // if the engine has stopped, `answer` fails below
+    // If the receiver has stopped, `answer` fails below.
+    match server {
+        Server::Engine { inputs, .. } => drop(inputs.send(Input::Request { request, reply_to })),
+        Server::Source(calls) => drop(calls.send(Call { request, reply_to })),
+    }
     let answer: Response = tokio::select! {
         answer = answer => answer.unwrap_or_else(|_| Err("sync-peer run stopped before it answered".to_owned())),
         _ = lines.get_mut().read_u8() => return Ok(()), // the client has disconnected

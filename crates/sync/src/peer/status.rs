@@ -72,6 +72,10 @@ impl std::fmt::Display for Amount {
 }
 
 impl SyncStatus {
+    pub(super) fn of_this_release() -> Self {
+        Self { release: Some(env!("CARGO_PKG_VERSION").to_owned()), keeps_attributes: true, ..Self::default() }
+    }
+
     /// Returns true if the process is too old to serve a caller of `--with`.
     pub(super) fn is_of_old_release(&self) -> bool {
         self.release.as_deref().map_or(!self.keeps_attributes, is_too_old)

@@ -17,6 +17,7 @@ pub mod limits;
 pub mod link;
 pub mod omissions;
 pub mod origin;
+pub mod overview;
 mod privacy;
 pub(super) mod receiver;
 pub(super) mod recorder;
@@ -28,3 +29,4 @@ pub(super) mod verification;
 pub mod wire;
 
 pub use recorder::Gaps;
+pub use retrieval::BEFORE_LAST_CHANGE;

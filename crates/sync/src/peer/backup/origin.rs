@@ -7,7 +7,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use super::link::Link;
-use crate::folder::{Disk, FileSystem, IgnoreRules, Kind};
+use super::overview::is_in_a_run;
+use crate::folder::{FileSystem, IgnoreRules, Kind};
 use crate::merge::{Entry, Moment, RelPath};
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::Home;
@@ -28,16 +29,31 @@ impl Origin {
         }
     }
 
-    /// Returns the link whose log describes the directory, unless the directory is also synchronised.
+    /// Returns the link whose backup has the history of the directory, unless the directory is also synchronised.
     pub fn leading_link(&self) -> Option<&Link> {
         let is_new = |own: &Home| !own.file("index").exists() && own.peers().is_ok_and(|peers| peers.is_empty());
         let is_in_use = |own: &Home| own.is_running() || !is_new(own) && !own.has_only_backups().unwrap_or(false);
         self.links.first().filter(|_| !self.own.as_ref().is_some_and(is_in_use))
     }
 
-    /// Returns the state for the commands that read the log.
+    /// Returns the state that describes the directory.
     pub fn home(&self) -> &Home {
         self.leading_link().map(|link| &link.home).or(self.own.as_ref()).expect("there is a link without `own`")
+    }
+
+    /// Returns the directory's own state if it is a backup.
+    pub fn as_backup(&self) -> Result<Option<&Home>, Error> {
+        let Some(own) = &self.own else { return Ok(None) };
+        Ok(own.source()?.is_some().then_some(own))
+    }
+
+    /// Returns true if the directory has had `path`, as far as this machine knows.
+    pub fn has_had(&self, path: &RelPath) -> Result<bool, Error> {
+        let Some(link) = self.leading_link() else { return has_had(self.home(), path) };
+        if link.home.disk().is_ok_and(|disk| disk.stat(path).is_ok()) {
+            return Ok(true);
+        }
+        local_backup(link).map_or(Ok(false), |backup| has_had(&backup, path))
     }
 
     /// Returns all states, the directory's own first.
@@ -55,7 +71,7 @@ impl Origin {
         self.own.map_or_else(|| Home::init_with(&twin.root, Some(twin.folder.clone()), false, Some(&twin)), Ok)
     }
 
-    /// Deletes `top` and the paths below it for `forget`, because the engine of a source deletes nothing. Ignored paths stay, even if a
+    /// Deletes `top` and the paths below it for `forget`, because a run only reads its source. Ignored paths stay, even if a
     /// link includes them. Returns the deleted paths.
     pub fn delete(&self, top: &RelPath) -> Result<Vec<RelPath>, Error> {
         let (home, mut paths) = (self.home(), Vec::new());
@@ -101,19 +117,53 @@ pub fn links_around(dir: &Path, path: &RelPath) -> Vec<(Link, RelPath)> {
     links
 }
 
-/// Returns the event up to which a restore undoes the last change of `path`. `None` if the backup has not got that change.
-pub fn before_last_change(home: &Home, path: &RelPath) -> Result<Option<String>, Error> {
-    let (history, disk) = (home.read_log(false)?, home.disk()?);
+/// Returns the backup of `link` if it is on this machine, and its disk is mounted.
+pub fn local_backup(link: &Link) -> Option<Home> {
+    let place = Path::new(&link.record.route.with);
+    if !place.is_absolute() {
+        return None;
+    }
+    Home::open(place).ok().filter(|backup| Some(backup.id()) == link.backup())
+}
+
+/// Returns true if the runs or the log of `home` have `path`, or a path below it.
+pub fn has_had(home: &Home, path: &RelPath) -> Result<bool, Error> {
+    if home.stores_trees()? && is_in_a_run(home, path)? {
+        return Ok(true);
+    }
+    if !has_log(home) {
+        return Ok(false);
+    }
+    let paths = home.read_log(false)?.paths();
+    Ok(paths.range(path..).next().is_some_and(|at| at == path || at.is_below(path)))
+}
+
+/// A link has a log only until its first run with trees.
+pub fn has_log(home: &Home) -> bool {
+    home.file("events.jsonl").exists()
+}
+
+/// Returns the event up to which a restore undoes the last change of `path`, by the log of an old link. `None` if the backup has not got
+/// that change.
+pub fn before_last_logged_change(link: &Home, path: &RelPath) -> Result<Option<String>, Error> {
+    let history = link.read_log(false)?;
     let tree = history.tree();
-    let mut nodes = tree.at(path).map(|node| (path, node)).into_iter().chain(tree.below(path));
-    let is_current = nodes.all(|(path, node)| is_on_disk(&disk, path, &node.entry));
-    let Some(Moment::Before(change)) = history.before_last_change(path).filter(|_| is_current) else { return Ok(None) };
+    let nodes = tree.at(path).map(|node| (path, node)).into_iter().chain(tree.below(path));
+    if !are_on_disk(link, nodes.map(|(path, node)| (path, &node.entry))) {
+        return Ok(None);
+    }
+    let Some(Moment::Before(change)) = history.before_last_change(path) else { return Ok(None) };
     Ok(history.events().map(|event| event.id).take_while(|id| *id != change).last().map(|id| id.to_string()))
 }
 
-fn is_on_disk(disk: &Disk, path: &RelPath, entry: &Entry) -> bool {
-    disk.stat(path).is_ok_and(|stat| match *entry {
-        Entry::File { size, mtime, .. } => (stat.size, stat.mtime) == (size, mtime),
-        Entry::Directory { .. } | Entry::Symlink { .. } => true,
+/// Returns true if the source of `link` seems to have these versions.
+pub fn are_on_disk<'a>(link: &Home, mut versions: impl Iterator<Item = (&'a RelPath, &'a Entry)>) -> bool {
+    let Ok(disk) = link.disk() else { return false };
+    versions.all(|(path, entry)| {
+        disk.stat(path).is_ok_and(|stat| match entry {
+            Entry::File { size, mtime, .. } => (stat.size, stat.mtime) == (*size, *mtime),
+            Entry::Symlink { target } => disk.read_link(path).is_ok_and(|found| found[..] == target[..]),
+            Entry::Directory { .. } => true,
+        })
     })
 }

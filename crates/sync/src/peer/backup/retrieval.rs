@@ -12,7 +12,7 @@ use crate::peer::error::Error;
 use crate::peer::home::Home;
 
 /// As a value of `at`, selects the newest state in which a path differs from the last run.
-pub(in crate::peer) const BEFORE_LAST_CHANGE: &str = "before-last-change";
+pub const BEFORE_LAST_CHANGE: &str = "before-last-change";
 /// A warning names at most this many versions that `--max-size` has removed.
 const MAX_NAMED_DROPS: usize = 10;
 

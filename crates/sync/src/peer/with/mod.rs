@@ -4,6 +4,7 @@
 //! - `partner` starts the agent, and starts it again after a lost connection. `agent` is the other end.
 //! - `messages` has the JSON lines that both exchange before the usual handshake. The path is in them, so no shell ever sees it.
 //! - `side` decides whether two directories belong together before either is changed, and sets them up.
+//! - `continuous` repeats the runs of a backup.
 //! - `judgement` decides whether a directory may be the source of a backup, from the `coverage` of its files.
 //! - `meeting` compares their files before the first synchronisation, and `restore` copies old versions out of the other directory. Both
 //!   send `queries`, which the agent answers without an engine. `selection` finds the versions for a restore.
@@ -13,6 +14,7 @@
 pub mod agent;
 mod compression;
 mod contents;
+mod continuous;
 mod coverage;
 mod error;
 mod judgement;
@@ -27,6 +29,7 @@ mod side;
 mod target;
 
 pub use crate::folder::attributes::{Omitted, is_root};
+pub use continuous::{Continuous, Ending, Observer};
 pub use error::PartnerError;
 pub use meeting::{Answer, Meeting, Preference, Terms};
 pub use messages::Settings;

@@ -49,6 +49,11 @@ impl Target {
         resolve(&self.path).ok().filter(|_| self.host.is_none()).map_or_else(|| self.given.clone(), Into::into)
     }
 
+    /// Returns the destination for ssh and the path there, or `None` for a directory on this machine.
+    pub fn remote(&self) -> Option<(&str, &Path)> {
+        Some((self.host.as_deref()?, &self.path))
+    }
+
     /// Returns the host without the user.
     pub fn machine(&self) -> Option<&str> {
         self.host.as_deref()?.rsplit('@').next()
