@@ -95,7 +95,7 @@ group_lints() {
     ! can_run actionlint || set -- "$@" 'actionlint .github/workflows/*.yml'
     ! can_run ruff || set -- "$@" 'ruff check --no-cache benches scripts tests'
     ! can_run mypy || set -- "$@" 'mypy --strict --ignore-missing-imports --cache-dir /dev/null benches/backup.py benches/commands.py \
-        benches/floating_address.py benches/libtorrent_node.py benches/memory.py benches/network.py benches/soak.py benches/store.py \
+        benches/floating_address.py benches/libtorrent_node.py benches/memory.py benches/network.py benches/soak.py benches/store.py benches/sync_backup.py \
         scripts/*.py scripts/*/*.py' \
         'mypy --strict --cache-dir /dev/null tests/etcd/processes.py tests/exclusions.py tests/lives/*.py'
     ! can_run python3 || scripts/generate/chart.py | cmp - docs/pictures/ratios.svg ||
@@ -177,6 +177,7 @@ group_lives() {
     tests/lives/run.sh "$NETBELT_BIN" --minutes 4 || failed=1
     tests/lives/run.sh "$NETBELT_BIN" --home --minutes 2 || failed=1
     tests/lives/run.sh "$NETBELT_BIN" --rounds --lives 2 ${NETBELT_PREVIOUS:+--previous "$NETBELT_PREVIOUS"} || failed=1
+    tests/lives/machine.sh "$NETBELT_BIN" || failed=1
     tests/exclusions.py "$NETBELT_BIN" || failed=1
     if [ -n "${NETBELT_PREVIOUS:-}" ]; then
         tests/exclusions.py "$NETBELT_BIN" --sets 50 --previous "$NETBELT_PREVIOUS" || failed=1
