@@ -55,8 +55,8 @@ fn thirty_nights_leave_the_source_alone_and_can_be_restored() {
         }
         result.expect(0);
         assert_eq!(tree(&site.path("host/disk/docs")), tree(&docs), "night {night}");
-        let log = site.run("log docs").stdout;
-        nights.push((log.lines().last().unwrap().split(' ').next().unwrap().to_owned(), tree(&docs)));
+        let runs = site.run("runs docs").stdout;
+        nights.push((runs.lines().last().unwrap().split(' ').next().unwrap().to_owned(), tree(&docs)));
     }
     site.shell("rm -r docs; cat /dev/zero >host/disk/filler || :");
     for (number, (time, files)) in nights.iter().enumerate() {
@@ -101,8 +101,9 @@ fn backup_is_protected_from_wrong_directions_and_other_sources() {
     site.run("once other --with web:docs --send-only --prefer here").expect(0);
     assert_eq!(site.shell("ls host/docs other"), "host/docs: b other: b");
     site.run(BACKUP).expect(5);
-    site.shell("echo 3 >host/docs/c");
-    site.run(&format!("untrust host/docs {}", site.run("id other").stdout)).expect(0);
+    let refused = site.run(&format!("untrust host/docs {}", site.run("id other").stdout));
+    assert!(refused.code != Some(0) && refused.stderr.contains(".sync"), "{refused:?}");
+    site.shell("echo 3 >host/docs/c; rm -r host/docs/.sync");
     site.once("other", "web:docs").expect(0);
     assert_eq!(site.shell("ls other"), "b c");
 }
@@ -154,9 +155,9 @@ fn emptied_or_lost_source_never_empties_its_backup() {
 
 #[test]
 #[ignore = "slow"]
-fn unchanged_backup_starts_no_engine_but_each_change_does() {
+fn unchanged_backup_sends_nothing_but_each_change_is_noticed() {
     // The change, the options of the next run, and a check of its result.
-    let cases = [
+    for (change, options, check) in [
         ("touch -r a/d/f date; echo 2 >a/d/f; touch -r date a/d/f", "", "grep 2 b/d/f"),
         ("touch -r b/d/f date; echo 2 >b/d/f; touch -r date b/d/f", "", "grep 1 b/d/f"),
         ("mkdir a/d/new", "", "test -d b/d/new"),
@@ -166,26 +167,21 @@ fn unchanged_backup_starts_no_engine_but_each_change_does() {
         ("rm a/d/f", "", "test ! -e b/d/f"),
         ("rm b/d/f", "", "test -f b/d/f"),
         ("touch b/stray", "", "test ! -e b/stray"),
-        ("mkfifo a/pipe", "", ""),
+        ("mkfifo a/pipe", "", "host/bin/sync-peer ls b | grep pipe"),
         (": >a/.syncignore", "", "test -f b/secret"),
-        ("echo more >>b/.sync/ignore", "", ""),
+        ("echo more >>b/.sync/ignore; touch a/more", "", "test ! -e b/more"),
         ("", "--ignore more", "grep more b/.sync/pinned"),
-        ("", "--max-size 1M", ""),
-        ("echo elsewhere >b/.sync/boot", "", "test ! -e b/.sync/boot"),
-        ("mv b c; cp -a c b", "", ""),
-        ("truncate -s 50 b/.sync/at-rest", "", ""),
-        // Earlier releases leave the record in place.
-        ("cp b/.sync/at-rest .; host/bin/sync-peer gc b; cp at-rest b/.sync", "", ""),
+        ("mv b c; cp -a c b", "", "grep 1 b/d/f"),
+        ("rm -r a/d; echo file >a/d", "", "grep file b/d"),
+        ("rm a/link; mkdir a/link; echo 3 >a/link/f", "", "grep 3 b/link/f; grep 1 b/d/f"),
         ("rm a/d/f; host/bin/sync-peer once a --with ./c --send-only", "", "test ! -e b/d/f"),
-    ];
-    let sites = cases.map(|_| Site::with_backup());
-    for (site, (change, options, check)) in sites.iter().zip(cases) {
-        site.wait_for_rest();
+    ] {
+        let site = Site::with_backup();
         site.shell("echo more >>a/secret; touch a/d/secret~");
-        assert!(!site.starts_engine(""));
+        assert_eq!(site.count_sent(""), 0);
         site.shell(change);
-        assert!(site.starts_engine(options), "{change}{options}");
-        site.shell(check);
+        site.count_sent(options);
+        site.shell(&format!("set -e; {check}"));
     }
 }
 
@@ -193,12 +189,67 @@ fn unchanged_backup_starts_no_engine_but_each_change_does() {
 #[ignore = "slow"]
 fn old_versions_expire_in_an_unchanged_backup() {
     let site = Site::with_backup();
-    site.wait_for_rest();
     site.shell("rm a/d/f");
     eventually("the old version to expire", || {
-        site.starts_engine("--keep 3s");
+        site.count_sent("--keep 3s");
         site.shell("find b/.sync/chunks -type f").is_empty().then_some(()).ok_or("it is kept")
     });
+}
+
+#[test]
+fn backup_inside_its_source_is_skipped_and_named_once() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/disk; echo 1 >docs/a");
+    let night = || site.run("once docs --with docs/disk/b --send-only --quiet").expect(0).stderr;
+    assert!(night().contains("not backed up: disk/b"));
+    assert_eq!(night(), "");
+    assert_eq!(site.shell("ls docs/disk/b docs/disk/b/disk"), "docs/disk/b: a disk docs/disk/b/disk:");
+    site.shell("rm docs/a");
+    site.run("restore docs a --with docs/disk/b").expect(0);
+    site.run("once docs/disk/b/disk --with docs/disk/b --send-only").expect(2).expect_stderr(&["one contains the other"]);
+
+    // Another backup of the source gets the plain copy, but neither the key nor the old versions.
+    assert!(site.back_up("").contains("not backed up: disk/b/.sync"));
+    assert_eq!([site.back_up(""), site.shell("ls -A b/disk/b")], ["", "a disk"]);
+}
+
+#[test]
+fn backup_is_skipped_behind_a_bind_mount() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/view disk; echo 1 >docs/a");
+    let Some(_disk) = Mount::tmpfs(&site.path("disk"), "8m") else { return };
+    let script = "mount --bind disk docs/view
+        for night in 1 2; do host/bin/sync-peer once docs --with disk/b --send-only --quiet 2>&1; done; umount docs/view";
+    assert!(site.shell(script).contains("not backed up: view/b"));
+    assert_eq!(site.shell("ls disk/b/view"), "");
+}
+
+#[test]
+fn hard_links_share_one_copy_even_if_they_are_added_later() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/5; seq 100000 >docs/5/large; echo 1 >docs/5/small");
+    let copies = || site.shell("stat -c %i b/*/large b/*/small | sort -u | wc -l");
+    for change in [":", "cp -al docs/5 docs/1; cp -al docs/5 docs/9", "echo more >>docs/9/large; chmod 600 docs/1/small"] {
+        site.shell(change);
+        site.back_up("");
+        assert_eq!(copies(), "2", "{change}");
+        assert_eq!(tree(&site.path("b")), tree(&site.path("docs")));
+    }
+    site.shell("cp -p docs/1/small copy; mv copy docs/1/small; chmod 640 docs/1/small");
+    site.back_up("");
+    assert_eq!(site.shell("stat -c %a b/*/small"), "640 600 600");
+}
+
+#[test]
+fn renamed_files_and_directories_keep_their_copies() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/d/e; cd docs; echo 1 >d/e/a; echo 22 >log; echo 333 >log.1");
+    site.back_up("");
+    let before = site.shell("stat -c %i b/d/e b/d/e/a b/log b/log.1");
+    site.shell("cd docs; mkdir new; mv d new; mv log.1 log.2; mv log log.1; : >log");
+    site.back_up("");
+    assert_eq!(site.shell("stat -c %i b/new/d/e b/new/d/e/a b/log.1 b/log.2"), before);
+    assert_eq!(tree(&site.path("b")), tree(&site.path("docs")));
 }
 
 impl Site {
@@ -209,18 +260,10 @@ impl Site {
         site
     }
 
-    /// Runs the backup, and returns true if that has written the index.
-    fn starts_engine(&self, options: &str) -> bool {
-        let written = || self.path("b/.sync/index").metadata().unwrap().modified().unwrap();
-        let before = written();
-        let result = self.run(&format!("once a --with ./b --send-only --json {options}"));
-        let result = result.expect(0);
-        assert!(["ready", "summary"].iter().all(|event| result.stdout.contains(event)), "{result:?}");
-        written() != before
-    }
-
-    /// Files that were just written must be read again.
-    fn wait_for_rest(&self) {
-        eventually("a run without an engine", || if self.starts_engine("") { Err("it has one") } else { Ok(()) });
+    /// Runs the backup, and returns the number of its changes.
+    fn count_sent(&self, options: &str) -> u64 {
+        let stdout = self.run(&format!("once a --with ./b --send-only --json {options}")).expect(0).stdout;
+        let summary: serde_json::Value = serde_json::from_str(stdout.lines().last().unwrap()).unwrap();
+        summary["sent"].as_u64().unwrap()
     }
 }

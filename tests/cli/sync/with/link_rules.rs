@@ -40,8 +40,9 @@ fn limits_of_a_mirror_spare_the_versions_of_other_links() {
         site.back_up("");
         site.shell(&format!("echo {text} >docs/a"));
     }
-    for dir in ["hub", "b"] {
-        site.run(&format!("once of-{dir} --with {dir} --receive-only --keep 0s --max-size 1")).expect(0);
+    // A backup has no mirrors.
+    for (dir, code) in [("hub", 0), ("b", 5)] {
+        site.run(&format!("once of-{dir} --with {dir} --receive-only --keep 0s --max-size 1")).expect(code);
         assert_eq!(site.shell(&format!("cat {dir}/.sync/chunks/*/*")), "first");
     }
 }

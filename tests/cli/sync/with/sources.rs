@@ -30,35 +30,24 @@ fn lost_stale_or_damaged_state_costs_no_version() {
         assert_eq!(site.back_up(""), "");
         assert_eq!(tree(&site.path("b")), tree(&site.path("docs")));
     }
-    site.shell("for log in state/*/*/*/.sync/events.jsonl; do printf x 1<>$log; done; echo 3 >docs/a");
-    site.run("once docs --with b --send-only").expect(6).expect_stderr(&["Run the backup again"]);
-    site.back_up("");
+    for (number, file) in [(3, "items"), (4, "directories")] {
+        site.shell(&format!("printf xx 1<>$(echo state/*/*/*/.sync/{file}); echo {number} >docs/a"));
+        assert_eq!(site.back_up(""), "");
+    }
     for (number, time) in site.runs("b", 0).iter().enumerate() {
         site.run(&format!("restore out a --with b --at {time}")).expect(0);
         assert_eq!(site.shell("cat out/a"), number.to_string());
     }
 }
 
-/// strace holds the main thread after each start of a thread, so the engine finds the damage before the other parts use the state.
 #[test]
-fn damaged_state_is_the_only_complaint_of_a_slow_start() {
-    if !has(&["strace"]) || !can_show_proc() {
-        return;
-    }
+fn damaged_cache_of_an_unchanged_directory_is_rebuilt() {
     let site = Site::new();
-    site.shell("mkdir docs; echo 0 >docs/a");
+    site.shell("mkdir -p docs/d; echo 0 | tee docs/a docs/d/b");
     site.back_up("");
-    site.shell("for log in state/*/*/*/.sync/events.jsonl; do printf x 1<>$log; done; echo 1 >docs/a");
-    let mut strace = Command::new("strace");
-    strace.args(["-o", "/dev/null", "-e", "inject=/^clone:delay_exit=100000"]);
-    let result = run(with_proc(inside(strace, &site.command(&["once", "docs", "--with", "b", "--send-only"]))));
-    if result.stderr.contains("ptrace(") {
-        return skip("permission to use ptrace");
-    }
-    let stderr = result.expect(6).expect_stderr(&["Run the backup again"]).stderr;
-    assert_eq!(stderr.lines().count(), 1, "{stderr}");
-    site.back_up("");
-    assert_eq!(site.shell("cat b/a"), "1");
+    site.shell("truncate -s 0 state/*/*/*/.sync/items; echo 1 >docs/d/b");
+    assert_eq!(site.back_up(""), "");
+    assert_eq!(site.shell("cat b/a b/d/b"), "0 1");
 }
 
 #[test]

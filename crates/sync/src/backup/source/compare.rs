@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
 
+use super::admission::Admission;
 use super::blocks::{Block, Blocks};
 use super::item::Item;
 use super::view::{Node, Place, View};
@@ -50,6 +51,8 @@ pub(super) struct Gone {
     pub(super) entry: Entry,
     /// The entries at and below the path that are no directories, each with the size and the content of a regular file.
     pub(super) leaves: Vec<(RelPath, Option<(u64, ContentId)>)>,
+    /// The other entries, each after its parent.
+    pub(super) directories: Vec<RelPath>,
 }
 
 /// The contents that leave their paths in this round, and so may appear at others.
@@ -141,6 +144,7 @@ struct Comparison<'a, D: BackupDisk> {
     disk: &'a D,
     blocks: &'a Blocks<D>,
     view: &'a View,
+    admission: &'a Admission<'a>,
     plan: Plan,
     /// The directories that the backup lacks, in those that it has. They are compared last, because they may have been renamed.
     fresh: Vec<RelPath>,
@@ -153,12 +157,13 @@ pub(super) fn compare<D: BackupDisk>(
     disk: &D,
     blocks: &Blocks<D>,
     view: &mut View,
+    admission: &Admission<'_>,
     destination: &dyn Destination,
     top: &Entry,
     finds_moves: bool,
 ) -> io::Result<Plan> {
     let mut comparison =
-        Comparison { disk, blocks, view, plan: Plan::default(), fresh: Vec::new(), unmounted: Vec::new() };
+        Comparison { disk, blocks, view, admission, plan: Plan::default(), fresh: Vec::new(), unmounted: Vec::new() };
     let mut first = Vec::new();
     comparison.directory(&RelPath::root(), Some(top), &mut first);
     descend(destination, first, |path, old, next| comparison.entries(&path, old, next))?;
@@ -200,7 +205,7 @@ impl<D: BackupDisk> Comparison<'_, D> {
         let view = self.view;
         let node = &view.nodes[path];
         let items = self.blocks.items(self.disk, &node.items)?;
-        if matches!(node.place, Place::Replaced(_)) && !node.must_list && looks_unmounted(node, &items, &old) {
+        if matches!(node.place, Place::Replaced(_)) && self.looks_unmounted(path, &items, &old) {
             self.plan.directories.retain(|(other, _)| other != path);
             self.unmounted.push(path.clone());
             return Ok(());
@@ -220,7 +225,7 @@ impl<D: BackupDisk> Comparison<'_, D> {
                     }
                 }
                 (None, Some(entry)) => {
-                    self.plan.gone.push(Gone { path: join(path, &entry.name)?, entry, leaves: Vec::new() });
+                    self.plan.gone.push(Gone { path: join(path, &entry.name)?, entry, leaves: Vec::new(), directories: Vec::new() });
                 }
                 (None, None) => {}
             }
@@ -270,19 +275,26 @@ impl<D: BackupDisk> Comparison<'_, D> {
         self.plan.gone.retain(|gone| !moved.contains(&gone.path));
         Ok(())
     }
+
+    /// Returns true if the directory has none of its `old` names, and the rules do not explain that.
+    fn looks_unmounted(&self, path: &RelPath, items: &[Item], old: &[Entry]) -> bool {
+        let is_old = |name: &[u8]| old.binary_search_by(|entry| entry.name[..].cmp(name)).is_ok();
+        let is_admitted = |entry: &Entry| {
+            path.join(&entry.name).is_ok_and(|path| !self.admission.ignores(&path, entry.listing().is_some()))
+        };
+        let subdirectories = self.view.nodes[path].subdirectories.iter().map(RelPath::name);
+        !items.iter().map(|item| &item.name[..]).chain(subdirectories).any(is_old) && old.iter().any(is_admitted)
+    }
 }
 
-fn looks_unmounted(node: &Node, items: &[Item], old: &[Entry]) -> bool {
-    let is_old = |name: &[u8]| old.binary_search_by(|entry| entry.name[..].cmp(name)).is_ok();
-    let mut names = items.iter().map(|item| &item.name[..]).chain(node.subdirectories.iter().map(RelPath::name));
-    !old.is_empty() && !names.any(is_old)
-}
-
-/// Fills in [`Gone::leaves`], and offers their contents.
+/// Lists what is below each [`Gone`], and offers their contents.
 fn list_leaves(Plan { gone, donors, .. }: &mut Plan, destination: &dyn Destination) -> io::Result<()> {
     let tops: Vec<_> = gone.iter().map(|gone| (gone.path.clone(), gone.entry.clone())).collect();
     let mut add = |number: usize, path: RelPath, entry: &Entry, next: &mut Vec<_>| match entry.listing() {
-        Some(listing) => next.push(((number, path), listing)),
+        Some(listing) => {
+            gone[number].directories.push(path.clone());
+            next.push(((number, path), listing));
+        }
         None => {
             donors.add(&path, entry);
             gone[number].leaves.push((path, entry.size().zip(entry.content())));

@@ -89,8 +89,8 @@ impl<'a> Deletions<'a> {
             }
             if goes_whole {
                 lane.delete(&gone.path)?;
-                if gone.entry.listing().is_some() {
-                    progress.sent(&gone.path, None);
+                for directory in gone.directories.iter().rev() {
+                    progress.sent(directory, None);
                 }
             }
         }

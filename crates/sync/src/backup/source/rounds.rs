@@ -165,7 +165,7 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         }
         cache.view = view;
         let top = destination.top()?;
-        let plan = compare(disk, &blocks, &mut cache.view, destination, &top, true)?;
+        let plan = compare(disk, &blocks, &mut cache.view, &scan.admission, destination, &top, true)?;
         let confirmed = options.yes_delete.unwrap_or(0);
         Ok(Self { disk, destination, options, began, confirmed, blocks, cache, survey, scan, top, plan })
     }
@@ -209,7 +209,7 @@ impl<'a, D: BackupDisk> Source<'a, D> {
 
     /// Ends an idle run without a record.
     pub(crate) fn leave(mut self) -> Outcome {
-        let _ = self.complete_listings(); // the next run notices a damaged cache
+        self.complete_listings();
         self.cache.save(self.disk, &self.blocks);
         Outcome { files: self.top.files(), ..self.outcome() }
     }
@@ -335,7 +335,7 @@ impl<'a, D: BackupDisk> Source<'a, D> {
     fn compare(&mut self, finds_moves: bool) -> io::Result<()> {
         self.plan = Plan::default(); // two large plans need not be in memory at once
         self.top = self.destination.top()?;
-        self.plan = compare(self.disk, &self.blocks, &mut self.cache.view, self.destination, &self.top, finds_moves)?;
+        self.plan = compare(self.disk, &self.blocks, &mut self.cache.view, &self.scan.admission, self.destination, &self.top, finds_moves)?;
         Ok(())
     }
 
@@ -380,7 +380,7 @@ impl<'a, D: BackupDisk> Source<'a, D> {
             }
         }
         result?;
-        self.complete_listings()?;
+        self.complete_listings();
 
         let vanished = sent.vanished.into_iter().map(|file| (file.identity, (!file.is_replaced).then_some(file.path)));
         tally.doubts.end_round(&sent.found, &sent.later, vanished);
@@ -399,7 +399,7 @@ impl<'a, D: BackupDisk> Source<'a, D> {
     }
 
     /// Computes the listings of the directories whose files are all read, from the bottom.
-    fn complete_listings(&mut self) -> io::Result<()> {
+    fn complete_listings(&mut self) {
         let view = &mut self.cache.view;
         for path in view.bottom_up() {
             let node = &view.nodes[&path];
@@ -408,17 +408,14 @@ impl<'a, D: BackupDisk> Source<'a, D> {
             if node.listed_with == digest {
                 continue;
             }
-            let body = match digest {
-                Some(_) => view.body(node, &self.blocks.items(self.disk, &node.items)?),
-                None => None,
-            };
+            // A damaged block leaves the listing unknown, so the next comparison reads it, and discards the cache.
+            let body = digest.and_then(|_| view.body(node, &self.blocks.items(self.disk, &node.items).ok()?));
             let node = view.node_mut(&path);
             node.listed_with = body.as_ref().and(digest);
             if let Some(body) = body {
                 node.entry.body = body;
             }
         }
-        Ok(())
     }
 
     /// `before` has the counts that the start of the run has found.
