@@ -8,12 +8,11 @@ fn time_selects_only_a_state_that_the_backup_received() {
     site.shell("mkdir docs; echo 1 >docs/a");
     site.back_up("");
     site.shell("echo 2 >docs/a");
-    site.log_changes();
     let between = now();
     site.shell("echo 3 >docs/a");
     site.back_up("");
     let log = site.run("log docs a").stdout;
-    assert_eq!(log.lines().count(), 3);
+    assert_eq!(log.lines().count(), 2);
     let first = log.split_whitespace().nth(1).unwrap();
     for (at, text) in [(&*between, "1"), (&site.runs("b", 0)[1], "3"), (first, "1")] {
         site.run(&format!("restore out . --with b --at {at}")).expect(0);
@@ -67,8 +66,7 @@ fn restore_of_many_small_files_reports_each_in_order() {
     site.shell(": >docs/a/11; seq 30000 >docs/z/40; chmod 555 docs/tight");
     site.back_up("");
     site.shell("mkdir -p out/z; : >out/z/.sync-peer-restore.2.tmp~; echo other >out/z/58");
-    // A file system with reflinks has an intact copy.
-    site.shell("rm -rf b/.sync/copies; printf x 1<>b/a/30");
+    site.shell("printf x 1<>b/a/30");
     let restored = site.run("restore out . --with b").expect(1).expect_stderr(&["a/30", "damaged"]);
     let paths = Vec::from_iter(restored.stdout.lines().filter(|line| line.contains('/')));
     assert!(paths.len() >= 149 && paths.is_sorted(), "{paths:?}");
@@ -130,81 +128,159 @@ fn quiet_once_keeps_its_json_events_and_ready_file() {
 }
 
 impl Site {
-    /// Replaces `docs/monday`, and kills the next run once `note` has arrived. The new dump would take minutes.
-    fn cut_run(&self) {
-        self.shell("rm -f docs/monday; echo new >docs/note; head -c 5000000 /dev/urandom >docs/tuesday");
-        let mut source = self.start("once docs --with b --send-only --rate 50KiB");
-        self.wait_for("b/note");
-        eventually("the events", || {
-            let is_logged = self.run("ls b").stdout.contains("tuesday") && !self.path("b/monday").exists();
-            is_logged.then_some(()).ok_or("they have not arrived")
+    /// Starts a run over a slow link, and returns when it has walked its source.
+    fn start_limited_run(&self) -> Process {
+        let source = self.start("once docs --with b --send-only --rate 100KiB");
+        eventually("the start of the run", || {
+            let head = fs::read_to_string(self.path("b/.sync/catalog-copy/head")).unwrap_or_default();
+            if head.contains(r#""running":{"#) { Ok(()) } else { Err(head) }
         });
-        source.kill();
-        eventually("the end of the agent", || {
-            let status = self.run("status b").stdout;
-            if status.contains("is not running") { Ok(()) } else { Err(status) }
-        });
+        source
+    }
+
+    /// Leaves a run whose files have arrived, and whose record has not.
+    fn back_up_without_record(&self) {
+        self.back_up("");
+        self.shell("for copy in b/.sync/catalog*/runs.jsonl; do sed '$d' $copy >rest; cat rest >$copy; done");
     }
 }
 
+/// Returns the id that a warning offers for `--at`.
+fn advised_id(warning: &str) -> &str {
+    warning.split_once("add --at ").unwrap().1.split_whitespace().next().unwrap()
+}
+
 #[test]
-fn restore_after_a_cut_run_gives_the_last_one_that_ended() {
+fn restore_during_and_after_a_cut_run_gives_the_last_one_that_ended() {
     let site = Site::new();
-    site.shell("mkdir docs; echo dump >docs/monday; echo 1 >docs/old");
+    site.shell("mkdir -p docs/0; echo dump >docs/monday");
     site.back_up("");
-    site.shell("rm docs/old");
-    site.back_up("");
-    site.cut_run();
-    site.run("gc b").expect(0);
-    let result = site.run("restore whole . --with b").expect(0).expect_stderr(&["a later one was cut"]);
-    assert_eq!(site.files("whole"), "monday");
+    site.shell("rm docs/monday; head -c 5000000 /dev/urandom >docs/0/video");
+    let mut source = site.start_limited_run();
+    let during = site.run("restore during . --with b").expect(0).expect_stderr(&["a later one was cut"]);
+    site.run("verify b").expect(0).expect_stderr(&["was cut"]);
+    source.kill();
+    source.wait_for_exit();
     site.run("verify b").expect(0).expect_stderr(&["was cut"]);
 
-    let advice = result.stderr.split_once("add --at ").unwrap().1.split_whitespace().next().unwrap();
-    site.run(&format!("restore later . --with b --at {advice}")).expect(1).expect_stderr(&["tuesday"]);
-    // Only the end of a run brings the owners.
-    let incomplete = i32::from(rustix::process::geteuid().is_root());
-    site.run("restore named note --with b").expect(incomplete).expect_stderr(&["left out the owner"]);
-    site.run("restore named old --with b").expect(0);
-    assert_eq!([site.files("later"), site.files("named")], ["note", "note old"]);
-
-    // An earlier release removes the mark when it receives data.
-    site.shell("mv b/.sync/tmp/run-* .");
-    site.run("restore unmarked . --with b").expect(1);
-    assert_eq!(site.files("unmarked"), "note");
-    site.shell("mv run-* b/.sync/tmp");
-    if can_remove_old_versions() {
-        site.run("gc b --keep 0s").expect(0);
-        site.run("restore expired . --with b").expect(1).expect_stderr(&["has expired"]);
-        assert_eq!(site.files("expired"), "note");
-    }
-    site.shell("rm docs/tuesday");
+    // This records the run, which keeps its id.
+    site.run("gc b").expect(0);
+    let after = site.run("restore after . --with b").expect(0).expect_stderr(&["a later one was cut"]);
+    assert_eq!([site.files("during"), site.files("after")], ["monday"; 2]);
+    assert_eq!(advised_id(&during.stderr), advised_id(&after.stderr));
+    assert_eq!(site.runs("b", 1), ["complete"]);
+    site.shell("rm docs/0/video");
     site.back_up("");
     assert_eq!(site.run("restore next . --with b").expect(0).stderr, "");
 }
 
 #[test]
+fn files_of_a_cut_run_are_restored_by_its_id_or_by_their_names() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo dump >docs/monday; echo 1 >docs/old");
+    site.back_up("");
+    site.shell("rm docs/old");
+    site.back_up("");
+    site.shell("rm docs/monday; echo new >docs/note");
+    site.back_up_without_record();
+    let result = site.run("restore whole . --with b").expect(0).expect_stderr(&["a later one was cut"]);
+    site.run(&format!("restore later . --with b --at {}", advised_id(&result.stderr))).expect(0);
+    site.run("restore named note old --with b").expect(0);
+    assert_eq!(["whole", "later", "named"].map(|dir| site.files(dir)), ["monday", "note", "note old"]);
+}
+
+#[test]
 fn files_of_a_cut_first_run_can_be_restored() {
     let site = Site::new();
-    site.shell("mkdir docs");
-    site.cut_run();
-    site.run("restore out . --with b").expect(1).expect_stderr(&["tuesday"]);
+    site.shell("mkdir docs; echo new >docs/note");
+    site.back_up_without_record();
+    site.run("restore out . --with b").expect(0).expect_stderr(&["no run has ended"]);
     assert_eq!(site.files("out"), "note");
 }
 
 #[test]
 fn run_with_a_clock_in_the_past_hides_no_other_and_at_names_its_choice() {
+    let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+    if !Path::new(&library).exists() {
+        return skip("faketime");
+    }
     let site = Site::new();
     site.shell("mkdir docs; echo 1 >docs/a");
     site.back_up("");
     site.shell("echo 2 >docs/a");
-    site.back_up("");
-    let (times, file) = (site.runs("b", 0), site.path("b/.sync/runs.jsonl"));
-    fs::write(&file, fs::read_to_string(&file).unwrap().replace(&times[1], "2001-02-03T04:05:06Z")).unwrap();
-    site.run(&format!("restore first . --with b --at {}", times[0])).expect(0).expect_stderr(&[&times[0][..19]]);
-    site.run("restore past . --with b --at 2001-02-03").expect(0).expect_stderr(&["run of 2001-02-03T04:05:06Z (UTC)"]);
+    let mut command = site.command(&["once", "docs", "--with", "b", "--send-only"]);
+    command.env("LD_PRELOAD", library).env("FAKETIME", "@2001-02-03 04:05:06").env("TZ", "UTC");
+    command.env("NO_FAKE_STAT", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+    run(command).expect(0);
+    let first = &site.runs("b", 0)[0];
+    site.run(&format!("restore first . --with b --at {first}")).expect(0).expect_stderr(&[&first[..19]]);
+    site.run("restore past . --with b --at 2001-02-03").expect(0).expect_stderr(&["run of 2001-02-03T04:05:", "(UTC)"]);
     site.run("restore last . --with b").expect(0);
     assert_eq!(site.shell("cat first/a past/a last/a"), "1 2 2");
+}
+
+#[test]
+fn expired_run_is_listed_and_refused() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo 1 >docs/a");
+    site.back_up("");
+    site.shell("echo 2 >docs/a");
+    site.back_up("--keep 0s");
+    assert_eq!(site.runs("b", 1), ["expired", "complete"]);
+    let first = &site.runs("b", 0)[0];
+    site.run(&format!("restore out . --with b --at {first}")).expect(1).expect_stderr(&["has expired"]);
+    assert!(!site.path("out").exists());
+    site.run("verify b").expect(0);
+}
+
+#[test]
+fn restore_takes_the_current_name_of_a_renamed_path() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/d; echo 1 >docs/d/edited; echo 2 >docs/d/same");
+    site.back_up("");
+    site.shell("mv docs/d docs/e; echo 3 >docs/e/edited");
+    site.back_up("");
+    site.shell("mv docs/e/edited docs/last; echo 4 >docs/new");
+    site.back_up("");
+    let first = &site.runs("b", 0)[0];
+    site.run(&format!("restore out last --with b --at {first}")).expect(0);
+    site.run("restore out d/edited e/edited --with b").expect(0);
+    assert_eq!(site.shell("cat out/last out/d/edited out/e/edited"), "1 1 3");
+    site.run(&format!("restore out new --with b --at {first}")).expect(1).expect_stderr(&["did not exist"]);
+}
+
+#[test]
+fn restore_needs_no_other_file_in_sync_and_verify_finds_each_bad_byte() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo 1 >docs/small; seq 20000 >docs/whole; seq 100000 >docs/reduced; echo 2 >docs/same");
+    site.back_up("");
+    site.shell("cp -Rp docs first; rm docs/small docs/whole; echo more >>docs/reduced");
+    site.back_up("");
+    let first = &site.runs("b", 0)[0];
+    for name in site.shell("cd b/.sync; find * .gitignore -type f -size +0").split(' ') {
+        let file = site.path("b/.sync").join(name);
+        let intact = fs::read(&file).unwrap();
+        let mut damaged = intact.clone();
+        damaged[intact.len() / 2] ^= 0x80;
+        fs::write(&file, damaged).unwrap();
+
+        site.shell("rm -rf last past");
+        site.run("restore last . --with b").expect(0);
+        assert_eq!(tree(&site.path("last")), tree(&site.path("docs")), "{name}");
+        site.run(&format!("restore past . --with b --at {first}"));
+        let expected = tree(&site.path("first"));
+        let restored = tree(&site.path("past"));
+        let is_of_version = ["chunks/", "files/", "manifests/"].iter().any(|kind| name.starts_with(kind));
+        assert!(restored.iter().all(|(path, found)| expected.get(path) == Some(found)), "{name}");
+        assert!(restored.len() + usize::from(is_of_version) >= expected.len(), "{name}");
+        // The other files are settings without a checksum, or only hold space.
+        if is_of_version || name.starts_with("catalog") || ["key", "folder.json", "limits.json"].contains(&name) {
+            let verified = site.run("verify b");
+            assert!(verified.stderr.contains("does not match"), "{name}: {verified:?}");
+        }
+        fs::write(&file, intact).unwrap();
+    }
+    site.run("verify b").expect(0);
 }
 
 #[test]
@@ -214,10 +290,8 @@ fn run_lacks_the_files_that_it_has_found_deleted() {
     site.shell("mkdir -p docs/d docs/f; echo 1 >docs/d/a; echo 3 >docs/f/earlier");
     site.back_up("");
     site.shell("rm docs/f/earlier; echo 4 >docs/f/note; head -c 600000 /dev/urandom >docs/video");
-    let mut source = site.start("once docs --with b --send-only --rate 100KiB");
-    site.wait_for("b/f/note");
+    let mut source = site.start_limited_run();
     site.shell("mv docs/d .");
-    site.run("wait docs").expect(0); // makes the source scan
     assert!(source.wait_for_exit().success());
     site.run("restore out . --with b").expect(0);
     site.run(&format!("checkout b past --at {}", site.runs("b", 0)[1])).expect(0);
@@ -244,9 +318,7 @@ impl Site {
         self.shell("mkdir -p docs/0; echo 1 >docs/0/stored");
         self.back_up("");
         self.shell("echo 2 >docs/note; head -c 900000 /dev/urandom >docs/0/video");
-        let source = self.start("once docs --with b --send-only --rate 100KiB");
-        eventually("the events", || self.run("ls b").stdout.contains("video").then_some(()).ok_or("none"));
-        source
+        self.start_limited_run()
     }
 }
 
@@ -290,22 +362,17 @@ fn once_ends_beside_a_writer_that_outruns_the_link() {
 }
 
 #[test]
-fn run_names_a_file_that_vanishes_before_it_is_sent() {
+fn run_names_the_files_that_vanish_before_they_are_sent() {
     let site = Site::new();
-    site.shell("mkdir docs; echo 1 >docs/a; head -c 20000000 /dev/urandom >docs/log");
-    let line = "once docs --with b --send-only --quiet --rate 500KiB";
-    let mut process = Process::start(site.command(&Vec::from_iter(line.split(' '))));
-    eventually("the event of the file", || {
-        let log = fs::read_to_string(site.path("b/.sync/events.jsonl")).unwrap_or_default();
-        if log.contains(r#""log""#) { Ok(()) } else { Err(log) }
-    });
-    site.shell("rm docs/log");
-    let text = "1 file vanished before being sent: log";
+    site.shell("mkdir docs; echo 1 >docs/a; for n in $(seq 10 99); do head -c 5000 /dev/urandom >docs/log$n; done");
+    let mut process = site.start_limited_run();
+    site.shell("rm docs/log*");
+    let text = "vanished before being sent: log";
     process.err.line_with(text);
     assert_eq!(process.wait_for_exit().code(), Some(0));
     for dir in ["docs", "b"] {
         let runs = site.run(&format!("runs {dir}")).expect(0).stdout;
         assert!(runs.contains("complete") && runs.contains(text), "{runs}");
     }
-    assert_eq!(site.run("runs b --json").json()["vanished"][0], "log");
+    assert!(site.run("runs b --json").json()["vanished"][0].as_str().unwrap().starts_with("log"));
 }

@@ -90,8 +90,7 @@ pub(in crate::peer) fn faults_of_history(home: &Home, findings: &Findings) -> Ve
     for path in &findings.copies {
         general.push(format!("{path} is damaged or missing: sync-peer gc repairs it from its copy"));
     }
-    let settings = [Home::open(&home.root).err(), Limits::stored(home).err(), home.peers().err()];
-    general.extend(settings.iter().flatten().map(Error::to_string));
+    general.extend(home.faults().into_iter().chain(Limits::stored(home).err()).map(|error| error.to_string()));
     if runs::has_old_log(home)
         && let Err(error) = add_faults_of_old_runs(home, &mut faults, &mut general)
     {
