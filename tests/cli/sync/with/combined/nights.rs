@@ -31,12 +31,10 @@ enum Step {
     PartialRestore,
 }
 
-/// The side on which the previous release runs.
+/// Where the previous release runs. A backup needs the same release on both sides.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Previous {
     Nowhere,
-    Caller,
-    Agent,
     BothUntilUpgrade,
 }
 
@@ -384,8 +382,6 @@ impl<'a> Life<'a> {
         upgrade.inspect(|day| steps.insert(*day, Step::Quiet));
         match previous {
             Previous::Nowhere => {}
-            Previous::Caller => self.install(old, current),
-            Previous::Agent => self.install(current, old),
             Previous::BothUntilUpgrade => self.install(old, old),
         }
         for (day, &step) in steps.iter().enumerate() {
@@ -464,18 +460,6 @@ fn live_all(previous: Previous) {
 #[ignore = "slow"]
 fn each_run_that_ends_with_0_restores() {
     live_all(Previous::Nowhere);
-}
-
-#[test]
-#[ignore = "slow"]
-fn previous_release_as_caller_restores_each_run() {
-    live_all(Previous::Caller);
-}
-
-#[test]
-#[ignore = "slow"]
-fn previous_release_as_agent_restores_each_run() {
-    live_all(Previous::Agent);
 }
 
 #[test]

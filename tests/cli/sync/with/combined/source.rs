@@ -131,8 +131,11 @@ impl Source {
         (0..PHOTOS).filter(|number| self.has_arrived(&format!("photos/{number}"), copy)).count()
     }
 
+    /// In a backup, a file waits in `.sync/new` until its batch ends.
     pub(super) fn has_arrived(&self, path: &str, copy: &Path) -> bool {
-        fs::read(copy.join(path)).is_ok_and(|bytes| bytes == fs::read(self.root.join(path)).unwrap())
+        let has_it =
+            |top: &Path| fs::read(top.join(path)).is_ok_and(|bytes| bytes == fs::read(self.root.join(path)).unwrap());
+        has_it(&copy.join(".sync/new")) || has_it(copy)
     }
 
     /// Replaces the dump by a large one with another name, and returns that name.
