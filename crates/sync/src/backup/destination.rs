@@ -46,6 +46,8 @@ pub(crate) trait Destination: Sync {
 pub(crate) struct Survey {
     /// The paths of the head that the plain copy lacks, or has with another content. None is below another.
     pub(crate) lost: BTreeSet<RelPath>,
+    /// The first 100,000 paths that `begin` removes from the plain copy, because they are foreign or edited. They are sorted.
+    pub(crate) foreign: Vec<RelPath>,
     /// The paths of which an interrupted run has left the start of a large file.
     pub(crate) partial: BTreeSet<RelPath>,
     /// The text of the backup's own `.sync/ignore`, as it applies to a backup.

@@ -54,7 +54,7 @@ impl<'a, D: BackupDisk> Keeper<'a, D> {
         if status.kind != FileType::RegularFile {
             return Ok(false);
         }
-        let lacks_manifest = *size > WHOLE && Store::default().manifest(self.disk, *content)?.is_none();
+        let lacks_manifest = *size > WHOLE && !matches!(Store::default().manifest(self.disk, *content), Ok(Some(_)));
         if lacks_manifest || !has_stamp(&status, entry) {
             let manifest = hash(self.disk, path, status.size)?;
             if manifest.content() != *content {
@@ -86,7 +86,7 @@ impl<'a, D: BackupDisk> Keeper<'a, D> {
                 self.list_as_reverted(path, content, status.size)?;
             }
             self.put_manifest(&manifest);
-            if !self.store(path, status, content, Way::Rename)? {
+            if !self.store(path, status, content, Way::Rename)? && status.size > 0 {
                 // The store's copy must be durable before the only other one goes.
                 self.dirty.flush(self.disk)?;
             }

@@ -25,6 +25,7 @@ mod reusable;
 mod rules;
 mod shared;
 mod stage;
+mod strays;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -84,8 +85,9 @@ impl<D: BackupDisk> Destination for Target<D> {
         let findings = survey::survey(disk, &self.shared.read().books)?;
         let lost = findings.iter().filter(|(_, finding)| matches!(finding, Finding::Lost(_)));
         let lost = lost.map(|(path, _)| path.clone()).collect();
+        let foreign = strays::strays(disk, &findings, &self.rules)?;
         *lock(&self.findings) = Some(findings);
-        Ok(Survey { lost, partial: partial::paths(disk)?, rules })
+        Ok(Survey { lost, foreign, partial: partial::paths(disk)?, rules })
     }
 
     fn top(&self) -> io::Result<Entry> {

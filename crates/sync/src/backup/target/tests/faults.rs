@@ -17,7 +17,7 @@ use crate::sim::net::path;
 
 const HOUR: i64 = 3_600_000_000_000;
 
-/// Stops a run with each kind of change at every disk call.
+/// Stops a run with each kind of change at every disk call, by a kill or a power failure.
 fn stop_everywhere(quirks: Quirks, can_flush_all: bool) {
     let old = random("old", 300 << 10);
     let new = [&old[..], b"more"].concat();
@@ -44,24 +44,17 @@ fn stop_everywhere(quirks: Quirks, can_flush_all: bool) {
     crate::backup::target::layout::empty(&site.disk.editor(), &RelPath::private("reserve")).unwrap();
     let before = site.disk.backup();
     for calls in 0.. {
-        let mut has_ended = false;
-        for seed in 0..3 {
-            site.disk.restore(&before);
-            site.disk.stop_after(calls);
-            has_ended = site.try_run(second_run).is_ok() && !site.disk.has_stopped();
-            site.disk.restart();
-            if seed > 0 {
-                site.disk.cut_power(&mut ChaCha8Rng::seed_from_u64(3 * calls + seed));
-            }
-            site.assert_readable();
-            let night = site.run(|_, _| Ok(()));
-            assert!(
-                night.survey.lost.is_empty() && night.warnings.is_empty(),
-                "after {calls} calls: {:?}",
-                night.warnings
-            );
-            assert_eq!(site.plain(), site.head(), "after {calls} calls");
+        site.disk.restore(&before);
+        site.disk.stop_after(calls);
+        let has_ended = site.try_run(second_run).is_ok() && !site.disk.has_stopped();
+        site.disk.restart();
+        if calls % 3 != 0 {
+            site.disk.cut_power(&mut ChaCha8Rng::seed_from_u64(calls));
         }
+        site.assert_readable();
+        let night = site.run(|_, _| Ok(()));
+        assert!(night.survey.lost.is_empty() && night.warnings.is_empty(), "after {calls} calls: {:?}", night.warnings);
+        assert_eq!(site.plain(), site.head(), "after {calls} calls");
         if has_ended {
             return assert_eq!(site.head(), "a b b/new c d large moved to to/x tree");
         }

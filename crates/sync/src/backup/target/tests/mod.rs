@@ -212,6 +212,7 @@ fn foreign_changes_are_set_aside_unless_ignored() {
     let night =
         site.run(|lane, _| ["edited", "removed"].iter().try_for_each(|name| upload(lane, name, name.as_bytes())));
     assert_eq!(Vec::from_iter(night.survey.lost), [path("edited"), path("removed")]);
+    assert_eq!(night.survey.foreign, ["edited", "new", "new/file"].map(path));
     assert_eq!(site.reverted(), ["edited EDITED", "new/file own"]);
     assert_eq!(night.warnings.len(), 2);
     assert_eq!(site.plain(), "build build/x.o chmod edited link lost+found lost+found/1 nested removed");

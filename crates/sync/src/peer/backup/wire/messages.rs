@@ -160,9 +160,10 @@ impl Reply {
                 out.push(reply::READY);
                 out.extend(id.iter().flat_map(|id| id.0));
             }
-            Self::Survey(Survey { lost, partial, rules }) => {
+            Self::Survey(Survey { lost, foreign, partial, rules }) => {
                 out.push(reply::SURVEY);
                 put_list(out, lost, put_path);
+                put_list(out, foreign, put_path);
                 put_list(out, partial, put_path);
                 put_bytes(out, rules);
             }
@@ -203,6 +204,7 @@ impl Reply {
             reply::READY => Self::Ready(Some(DeviceId(input.array()?))),
             reply::SURVEY => Self::Survey(Survey {
                 lost: list(input, Input::path)?,
+                foreign: list(input, inner_path)?,
                 partial: list(input, inner_path)?,
                 rules: input.bytes()?.to_vec(),
             }),

@@ -77,7 +77,12 @@ impl Destination for Recorder {
 
     fn survey(&self) -> io::Result<Survey> {
         self.note("survey".to_owned())?;
-        Ok(Survey { lost: [path("lost")].into(), partial: [path("d/partial")].into(), rules: b"*.o".to_vec() })
+        Ok(Survey {
+            lost: [path("lost")].into(),
+            foreign: Vec::new(),
+            partial: [path("d/partial")].into(),
+            rules: b"*.o".to_vec(),
+        })
     }
 
     fn top(&self) -> io::Result<Entry> {
@@ -202,7 +207,7 @@ async fn session<T: Send + 'static>(
 
 /// Makes each call, and returns the answers as text.
 fn whole_run(destination: &dyn Destination) -> io::Result<Vec<String>> {
-    let Survey { lost, partial, rules } = destination.survey()?;
+    let Survey { lost, partial, rules, .. } = destination.survey()?;
     let mut answers = vec![format!("{lost:?} {partial:?} {rules:?} {:?} {:?}", destination.id(), destination.top()?)];
     destination.listings(&[listing_id(&[file("a"), directory("b")]); 200], &mut |entries| {
         answers.push(format!("{entries:?}"));
