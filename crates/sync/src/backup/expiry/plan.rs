@@ -71,7 +71,7 @@ impl Plan {
         for (position, run) in timeline.runs.iter().enumerate().filter(|(_, run)| run.is_kept) {
             let claim = Claim::Run(run.number);
             let replaced = match timeline.runs.get(position + 1) {
-                Some(successor) => successor.time,
+                Some(successor) => successor.began(),
                 None if run.record.root != situation.head => situation.now,
                 None => {
                     plan.spared.push(claim);

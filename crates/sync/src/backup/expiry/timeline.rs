@@ -53,6 +53,12 @@ pub(super) struct Dated<'a> {
 }
 
 impl Dated<'_> {
+    /// Returns the time at which the run began to replace versions. The start comes from the source's clock, so its effect is limited.
+    pub(super) fn began(&self) -> WallTime {
+        let duration = self.record.recorded.0.saturating_sub(self.record.report.time.0).clamp(0, TOLERANCE);
+        WallTime(self.time.0.saturating_sub(duration))
+    }
+
     /// The files of an adopted or converted directory stand for the runs before the first record.
     fn has_ended(&self) -> bool {
         self.record.ending != Ending::Interrupted

@@ -112,6 +112,20 @@ fn run_expires_after_its_successor_measured_at_the_previous_run() {
 }
 
 #[test]
+fn age_begins_with_the_successor_but_a_source_adds_at_most_a_minute() {
+    for (seconds, expired) in [(60, &[0][..]), (61, &[])] {
+        let mut backup = Backup::keeping(30);
+        backup.run_on([0]);
+        let mut late = backup.records.runs().next().unwrap().1.clone();
+        late.recorded = day(9);
+        backup.records.append(&backup.disk, Line::Run(late)).unwrap();
+        backup.run_on([10]);
+        backup.retention.keep.age = Duration::from_secs(seconds);
+        assert_eq!(backup.positions(&backup.plan(Occasion::AfterRun).expired), expired);
+    }
+}
+
+#[test]
 fn gc_measures_ages_up_to_now() {
     let mut backup = Backup::keeping(30);
     backup.run_on([0, 1, 2]);
