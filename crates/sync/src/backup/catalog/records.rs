@@ -142,9 +142,14 @@ impl Records {
         let intact = numbers.iter().zip(self.lines.keys()).take_while(|(own, all)| **own == Some(**all)).count();
         let bad = numbers.len() - intact;
         let lacking = self.lines.len() - intact;
+        // A kill can come between the two copies of `remove`.
+        let is_shortened = numbers.iter().all(Option::is_some)
+            && numbers.is_sorted()
+            && numbers.last() == Some(&self.lines.keys().next_back().copied());
         match (bad, lacking, ends_with_newline) {
             (0, 0, true) => Gap::None,
             (0, 0 | 1, _) | (1, 0 | 1, false) => Gap::Tail,
+            _ if is_shortened => Gap::Tail,
             _ => Gap::Damage,
         }
     }
@@ -192,6 +197,22 @@ impl Records {
                 self.gaps[copy] = Gap::None;
             }
         }
+        Ok(())
+    }
+
+    /// Removes lines that no longer say anything. The last line must stay, because the next number follows from it.
+    pub(crate) fn remove(&mut self, disk: &impl FileSystem, numbers: &BTreeSet<u64>) -> io::Result<()> {
+        if numbers.is_empty() {
+            return Ok(());
+        }
+        let kept = self.lines().filter(|(number, _)| !numbers.contains(number));
+        let text: Vec<u8> = kept.flat_map(|line| copies::seal(&line)).collect();
+        for (copy, path) in copies::paths(FILE).iter().enumerate() {
+            // Both forms of a copy say the same, so a failure leaves nothing that the next line would have to repair.
+            copies::replace(disk, path, &text)?;
+            self.gaps[copy] = Gap::None;
+        }
+        self.lines.retain(|number, _| !numbers.contains(number));
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 //! - `plan` decides, by the limits in `retention` and the times in `timeline`.
 //! - `collector` finds the `items` of the store that no kept run needs, from the `departures` between their trees.
 //! - `stock` records each decision before it removes anything. `reverted` is the list of foreign files, which expire too.
-//! - `notes` and `scratch` save work on later nights, and `warning` has the messages.
+//! - `notes`, `scratch` and `thinning` save work on later nights, and `warning` has the messages.
 
 mod collector;
 mod departures;
@@ -16,6 +16,7 @@ mod scratch;
 mod stock;
 #[cfg(test)]
 mod tests;
+mod thinning;
 mod timeline;
 mod warning;
 

@@ -13,6 +13,7 @@ use super::notes::Notes;
 use super::plan::{Claim, Plan, Situation};
 use super::retention::{Cleaned, Periods, Retention};
 use super::reverted::Reverted;
+use super::thinning::dispensable_lines;
 use super::timeline::Occasion;
 use super::warning::Warning;
 use crate::backup::catalog::{Check, Ending, Head, Line, Packs, Records, Root, Trees, make_directories};
@@ -78,9 +79,16 @@ impl<D: BackupDisk> Stock<'_, D> {
             notes.write(self.disk);
         }
         self.packs.repair(self.disk, Check::Index)?;
-        match self.packs.merge_small(self.disk) {
-            Err(error) if !is_full(&error) => Err(error),
-            Ok(()) | Err(_) => cleaned, // the merge can wait for room
+        self.compact()?;
+        cleaned
+    }
+
+    /// Merges the small packs, and shortens the records.
+    fn compact(&mut self) -> io::Result<()> {
+        let lines = dispensable_lines(self.records);
+        match self.packs.merge_small(self.disk).and_then(|()| self.records.remove(self.disk, &lines)) {
+            Err(error) if is_full(&error) => Ok(()), // both can wait for room
+            compacted => compacted,
         }
     }
 
@@ -155,7 +163,7 @@ impl<D: BackupDisk> Stock<'_, D> {
         self.packs.repair(self.disk, Check::AllPages)?;
         self.records.repair(self.disk)?;
         let cleaned = cleaned?;
-        self.packs.merge_small(self.disk)?;
+        self.compact()?;
         Ok(cleaned)
     }
 
@@ -204,7 +212,7 @@ impl<D: BackupDisk> Stock<'_, D> {
         }
 
         let in_time = collector.mark(&decision.plan.kept())?;
-        let limit = (stored - missing).saturating_sub(MARGIN + reserve::spent(self.disk)).max(spared);
+        let limit = (stored - missing).saturating_sub(MARGIN).max(spared);
         decision.plan.shrink(limit, |claims| collector.size_of(claims))?;
         let kept = decision.plan.kept();
         let mut marks = collector.mark(&kept)?;

@@ -416,3 +416,24 @@ fn comparison_of_split_listings_finds_each_leaving_file() {
         .unwrap();
     assert_eq!(left, Vec::from_iter([7].into_iter().chain(1000..2000)));
 }
+
+#[test]
+fn records_drop_most_expired_continuous_runs_and_survive_a_kill_between_the_copies() {
+    let mut backup = Backup::new();
+    backup.run(0, &[("a", b"1")]);
+    let mut run = backup.records.runs().next().unwrap().1.clone();
+    run.report.is_continuous = true;
+    for _ in 0..1200 {
+        backup.records.append(&backup.disk, Line::Run(run.clone())).unwrap();
+    }
+    backup.records.append(&backup.disk, Line::Expired((2..1201).collect())).unwrap();
+    let copy = backup.at(&RelPath::private("catalog-copy/runs.jsonl"));
+    let long = fs::read(&copy).unwrap();
+    backup.clean(TEN_DAYS);
+
+    let runs = |records: &Records| Vec::from_iter(records.runs().map(|(number, _)| (number, records.is_kept(number))));
+    assert_eq!(runs(&Records::read(&backup.disk).unwrap()), [(1, true), (2, false), (1200, false), (1201, true)]);
+    fs::write(&copy, long).unwrap();
+    let records = Records::read(&backup.disk).unwrap();
+    assert_eq!((records.faults(), records.kept().count()), (Vec::new(), 2));
+}
