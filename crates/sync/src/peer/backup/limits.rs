@@ -69,7 +69,12 @@ impl Limits {
 
     /// Like [`Self::in_force`], with the periods.
     pub(in crate::peer) fn retention(self, home: &Home) -> Result<Retention, Error> {
-        Ok(Retention { keep: self.in_force(home)?, periods: self.periods(Self::stored(home)?) })
+        // A run may ask for its limits before it stores them.
+        let stored = read_json::<Stored>(&home.file(FILE))?;
+        let is_default_due =
+            stored.is_some_and(|stored| stored.limits.keep.is_none() && stored.since < ago(DEFAULT.age));
+        let options = Self { keep: self.keep.or(is_default_due.then_some(DEFAULT.age)), ..self };
+        Ok(Retention { keep: options.in_force(home)?, periods: self.periods(Self::stored(home)?) })
     }
 
     /// Returns the periods that apply with these options, to a backup with the `stored` limits.
