@@ -57,10 +57,19 @@ fn default_size_applies_only_while_the_disk_is_short_of_space() {
     for line in [BY_HAND, "once b --with docs -q"] {
         let site = Site::new();
         let Some(_disk) = Mount::tmpfs(&site.path("disk"), "40m").filter(|_| can_remove_old_versions()) else { return };
-        site.shell("mkdir docs disk/b; ln -s disk/b b; echo 1 >docs/a");
+        site.shell("mkdir docs disk/b; ln -s disk/b b; echo 0 >docs/a");
         site.run(line).expect(0);
-        site.shell("for n in 1 2 3; do truncate -s 4G b/.sync/chunks/0/$(printf %064d $n); done");
-        let run = || (site.run(line).expect(0).stderr, site.shell("ls b/.sync/chunks/0 | wc -l"));
+        if line == BY_HAND {
+            // A backup keeps only the files that its runs need.
+            for version in 1..=3 {
+                site.shell(&format!("echo {version} >docs/a"));
+                site.run(line).expect(0);
+            }
+            site.shell("truncate -s 4G b/.sync/chunks/*/*");
+        } else {
+            site.shell("for n in 1 2 3; do truncate -s 4G b/.sync/chunks/0/$(printf %064d $n); done");
+        }
+        let run = || (site.run(line).expect(0).stderr, site.shell("ls b/.sync/chunks/*/* | wc -l"));
         assert_eq!(run(), (String::new(), "3".to_owned()), "{line}");
         site.shell("head -c 37000000 /dev/zero >disk/other");
         let (warning, versions) = run();
@@ -148,4 +157,81 @@ fn full_disk_fails_the_run_instead_of_removing_the_previous_one() {
     site.shell("cp first docs/next");
     site.run(BY_HAND).expect(1);
     assert!(site.run("verify b").expect(1).stdout.starts_with("next: its last version has not arrived"));
+}
+
+/// The runs are 40 days apart, so each has a month of its own.
+#[test]
+fn monthly_runs_outlive_their_age_until_the_option_ends() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo 0 >docs/a");
+    site.back_up("--keep 1d --keep-monthly 4");
+    for days in [40, 80, 120, 160, 200] {
+        site.shell(&format!("echo {days} >docs/a"));
+        let Some(result) = site.run_later(days, BY_HAND) else { return };
+        assert_eq!(result.stderr, "");
+    }
+    // The last run is not counted yet, because its clock may be wrong.
+    assert_eq!(site.runs("b", 1), ["expired", "complete", "complete", "complete", "complete", "complete"]);
+    assert_eq!(site.run("status b --json").json()["backups"][0]["keep_monthly"], 4);
+    site.run(&format!("restore out a --with b --at {}", site.runs("b", 0)[1])).expect(0);
+    assert_eq!(site.shell("cat out/a"), "40");
+
+    site.run_later(200, "gc b --keep 0s");
+    assert_eq!(site.runs("b", 1), ["expired", "expired", "complete", "complete", "complete", "complete"]);
+    site.run_later(202, &format!("{BY_HAND} --keep-monthly 0"));
+    assert_eq!(site.runs("b", 1)[2..], ["expired", "expired", "complete", "complete", "complete"]);
+    assert_eq!(site.run("status b --json").json()["backups"][0]["keep_monthly"], 0);
+    site.run("verify b").expect(0);
+}
+
+#[test]
+fn size_limit_removes_a_yearly_run_after_the_newer_ones() {
+    let site = Site::new();
+    site.shell("mkdir docs; head -c 40000 /dev/urandom >docs/a");
+    site.back_up("--keep 9000d --keep-yearly 2 --keep-weekly 1 --max-size 100KB");
+    let mut warnings = String::new();
+    for _ in 0..3 {
+        site.shell("head -c 40000 /dev/urandom >docs/a");
+        let Some(result) = site.run_later(400, BY_HAND) else { return };
+        warnings = result.stderr;
+    }
+    assert!(warnings.contains("40000 bytes of old versions were removed"), "{warnings}");
+    assert_eq!(site.runs("b", 1), ["complete", "expired", "complete", "complete"]);
+}
+
+#[test]
+fn periods_are_only_for_backups() {
+    let site = Site::new();
+    site.shell("mkdir docs");
+    site.run("init docs").expect(0);
+    site.run("once docs --with b --keep-weekly 1").expect(2).expect_stderr(&["--send-only"]);
+    site.run("run docs --with b --receive-only --keep-yearly 1").expect(2);
+    site.run("gc docs --keep-monthly 1").expect(2);
+    assert!(!site.path("b").exists());
+}
+
+#[test]
+fn dry_gc_counts_what_gc_removes() {
+    let site = Site::with_deleted_thesis("");
+    for line in ["gc b --keep 0s --json --dry-run", "gc b --keep 0s --json"] {
+        assert_eq!(site.runs("b", 1), ["complete"; 2]);
+        let result = site.run(line).expect(0).json();
+        assert_eq!([&result["contents"], &result["bytes"], &result["left"]], [1, 2, 0], "{line}");
+    }
+    assert_eq!(site.runs("b", 1), ["expired", "complete"]);
+}
+
+#[test]
+fn gc_repairs_each_file_of_the_catalog_from_its_copy() {
+    let site = Site::with_deleted_thesis("");
+    for damage in [
+        "for file in b/.sync/catalog/*; do printf '\\377' | dd of=$file bs=1 seek=20 conv=notrunc status=none; done",
+        "rm -r b/.sync/catalog-copy",
+    ] {
+        site.shell(damage);
+        site.run("verify b").expect(1);
+        site.run("gc b").expect(0);
+        site.shell("diff -r b/.sync/catalog b/.sync/catalog-copy");
+        site.run("verify b").expect(0);
+    }
 }
