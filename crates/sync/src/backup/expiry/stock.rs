@@ -231,9 +231,8 @@ impl<D: BackupDisk> Stock<'_, D> {
         Ok(cleaned)
     }
 
-    /// Returns a warning if a file of `bytes` would fit in the next run only without the spared versions.
-    pub(crate) fn warning_of_room(&self, retention: Retention, bytes: u64) -> Option<String> {
-        let missing = bytes.checked_sub(self.disk.space().ok()?)?;
+    /// Returns a warning if only the spared versions keep the next run from freeing the bytes that were `missing` on the full disk.
+    pub(crate) fn warning_of_room(&self, retention: Retention, missing: u64) -> Option<String> {
         let decision = self.decide_for_room(retention).ok()?;
         let items = Items::list(self.disk, Scale::Bytes).ok()?;
         let mut collector = collector(self.disk, self.packs, self.records, self.head, items, Depth::Versions);
