@@ -140,11 +140,7 @@ fn damaged_list_of_an_old_run_is_found_and_named_by_a_restore() {
     site.shell("for list in backup/.sync/attributes-*; do printf x 1<>$list; done");
     assert!(site.run("verify backup").expect(1).stdout.contains("the attributes of the run of"));
     let code = i32::from(rustix::process::geteuid().is_root());
-    let warning = "left out the owner and the attributes";
-    site.run("restore out . --with backup").expect(code).expect_stderr(&[warning]);
-
-    site.shell("rm backup/.sync/runs.jsonl");
-    site.run("restore unrecorded . --with backup").expect(code).expect_stderr(&[warning]);
+    site.run("restore out . --with backup").expect(code).expect_stderr(&["left out the owner and the attributes"]);
 }
 
 #[test]

@@ -206,7 +206,9 @@ fn backup_inside_its_source_is_skipped_and_named_once() {
     assert_eq!(site.shell("ls docs/disk/b docs/disk/b/disk"), "docs/disk/b: a disk docs/disk/b/disk:");
     site.shell("rm docs/a");
     site.run("restore docs a --with docs/disk/b").expect(0);
-    site.run("once docs/disk/b/disk --with docs/disk/b --send-only").expect(2).expect_stderr(&["one contains the other"]);
+    site.run("once docs/disk/b/disk --with docs/disk/b --send-only")
+        .expect(2)
+        .expect_stderr(&["one contains the other"]);
 
     // Another backup of the source gets the plain copy, but neither the key nor the old versions.
     assert!(site.back_up("").contains("not backed up: disk/b/.sync"));
@@ -229,7 +231,9 @@ fn hard_links_share_one_copy_even_if_they_are_added_later() {
     let site = Site::new();
     site.shell("mkdir -p docs/5; seq 100000 >docs/5/large; echo 1 >docs/5/small");
     let copies = || site.shell("stat -c %i b/*/large b/*/small | sort -u | wc -l");
-    for change in [":", "cp -al docs/5 docs/1; cp -al docs/5 docs/9", "echo more >>docs/9/large; chmod 600 docs/1/small"] {
+    for change in
+        [":", "cp -al docs/5 docs/1; cp -al docs/5 docs/9", "echo more >>docs/9/large; chmod 600 docs/1/small"]
+    {
         site.shell(change);
         site.back_up("");
         assert_eq!(copies(), "2", "{change}");

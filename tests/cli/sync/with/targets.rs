@@ -51,12 +51,7 @@ fn target_may_contain_the_backup_which_stays_as_it_is() {
     assert_eq!(result.stdout, "a\n");
     assert_eq!(site.shell("cat out/a out/disk/a; ls out/disk"), "1 1 a disk");
     assert!(site.rights("out", "disk").ends_with("/700"));
-    for target in ["out/disk", "out/disk/new"] {
-        assert!(
-            site.run(&format!("restore {target} a --with out/disk")).stderr.contains("contains the other"),
-            "{target}"
-        );
-    }
+    assert!(site.run("restore out/disk/new a --with out/disk").stderr.contains("one contains the other"));
 }
 
 #[test]

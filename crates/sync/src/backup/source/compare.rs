@@ -225,7 +225,12 @@ impl<D: BackupDisk> Comparison<'_, D> {
                     }
                 }
                 (None, Some(entry)) => {
-                    self.plan.gone.push(Gone { path: join(path, &entry.name)?, entry, leaves: Vec::new(), directories: Vec::new() });
+                    self.plan.gone.push(Gone {
+                        path: join(path, &entry.name)?,
+                        entry,
+                        leaves: Vec::new(),
+                        directories: Vec::new(),
+                    });
                 }
                 (None, None) => {}
             }

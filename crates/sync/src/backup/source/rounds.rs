@@ -335,7 +335,15 @@ impl<'a, D: BackupDisk> Source<'a, D> {
     fn compare(&mut self, finds_moves: bool) -> io::Result<()> {
         self.plan = Plan::default(); // two large plans need not be in memory at once
         self.top = self.destination.top()?;
-        self.plan = compare(self.disk, &self.blocks, &mut self.cache.view, &self.scan.admission, self.destination, &self.top, finds_moves)?;
+        self.plan = compare(
+            self.disk,
+            &self.blocks,
+            &mut self.cache.view,
+            &self.scan.admission,
+            self.destination,
+            &self.top,
+            finds_moves,
+        )?;
         Ok(())
     }
 

@@ -8,7 +8,10 @@ use std::path::Path;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 use netbelt_os::folder::{NO_ATTRIBUTE, Status, is_root};
-use rustix::fs::{FileType, fgetxattr, fgetxattr_query, flistxattr, flistxattr_query, lgetxattr, llistxattr};
+use rustix::fs::{
+    FileType, fgetxattr, fgetxattr_query, flistxattr, flistxattr_query, lgetxattr, lgetxattr_query, llistxattr,
+    llistxattr_query,
+};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
@@ -80,9 +83,9 @@ impl Attributes {
 
     /// For a link or a special file, which must not be opened.
     pub(in crate::folder) fn of_path(path: &Path, status: &Status) -> io::Result<Self> {
-        let names = read_sized(|| llistxattr(path, &mut [0_u8; 0][..]), |buffer| llistxattr(path, buffer))?;
+        let names = read_sized(|| llistxattr_query(path), |buffer| llistxattr(path, buffer))?;
         Self::with_extended(status, names, |name| {
-            read_sized(|| lgetxattr(path, name, &mut [0_u8; 0][..]), |buffer| lgetxattr(path, name, buffer))
+            read_sized(|| lgetxattr_query(path, name), |buffer| lgetxattr(path, name, buffer))
         })
     }
 
