@@ -9,10 +9,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use super::changes::Changes;
 use super::dirty::Dirty;
 use super::layout::{NEW, PRIVATE_MODE, TEMPORARY, child, empty, look, parent, staged};
+use super::manifests;
 use crate::backup::catalog::Entry;
 use crate::backup::tasks::lock;
-use crate::folder::store::{MANIFESTS, item_path};
-use crate::folder::{BackupDisk, Manifest, Store, WHOLE};
+use crate::folder::{BackupDisk, Manifest, WHOLE};
 use crate::merge::{RelPath, WallTime};
 
 const MAX_NANOSECONDS: u64 = 30_000_000_000;
@@ -34,7 +34,7 @@ pub(super) struct Batch {
     directories: Mutex<BTreeSet<RelPath>>,
     /// The inodes whose mode or time the batch changes in place. They must not get a further name.
     retouched: Mutex<BTreeSet<u64>>,
-    /// Two lanes can have the same content.
+    /// All manifests pass through one temporary file.
     writing_manifest: Mutex<()>,
     pending: Mutex<Pending>,
 }
@@ -133,9 +133,9 @@ impl Batch {
     pub(super) fn put_manifest(&self, disk: &impl BackupDisk, manifest: &Manifest) -> io::Result<()> {
         if manifest.size() > WHOLE {
             let writing = lock(&self.writing_manifest);
-            Store::default().put_manifest(disk, manifest)?;
+            let path = manifests::put(disk, manifest)?;
             drop(writing);
-            lock(&self.pending).dirty.add(&item_path(MANIFESTS, manifest.content()));
+            lock(&self.pending).dirty.add(&path);
         }
         Ok(())
     }
@@ -168,11 +168,16 @@ fn check_name(disk: &impl BackupDisk, path: &RelPath) -> io::Result<()> {
     }
 }
 
-/// Only two spellings of one name can meet in `.sync/new`.
+/// Explains why a name could not be created in a directory of `.sync/new` that exists.
 pub(super) fn explained(error: io::Error) -> io::Error {
-    if error.kind() == io::ErrorKind::AlreadyExists {
-        io::Error::other("the backup's disk cannot tell its name from another one that differs in case or Unicode form")
-    } else {
-        error
+    match error.kind() {
+        io::ErrorKind::AlreadyExists => io::Error::other(
+            "the backup's disk cannot tell its name from another one that differs in case or Unicode form",
+        ),
+        // The drivers of exFAT report a character such as a colon like this.
+        io::ErrorKind::NotFound | io::ErrorKind::InvalidInput => {
+            io::Error::other(format!("the backup's disk does not accept its name: {error}"))
+        }
+        _ => error,
     }
 }

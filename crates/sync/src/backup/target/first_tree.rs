@@ -11,6 +11,7 @@ use super::books::Books;
 use super::changes::Changes;
 use super::dirty::Dirty;
 use super::layout::{NEW, child, clock_of, empty, is_lost_and_found, is_mount, own_directories};
+use super::manifests;
 use super::recovery::make_directories;
 use super::rules::Rules;
 use crate::backup::catalog::{
@@ -106,8 +107,8 @@ impl FirstTree {
             if size > WHOLE && store.manifest(disk, content)?.is_none() {
                 // A whole file can be read without its manifest, so a failure need not stop the backup.
                 let _ = match self.manifests.get(&content) {
-                    Some(manifest) => store.put_manifest(disk, manifest),
-                    None => hash(disk, path, size).and_then(|manifest| store.put_manifest(disk, &manifest)),
+                    Some(manifest) => manifests::put(disk, manifest),
+                    None => hash(disk, path, size).and_then(|manifest| manifests::put(disk, &manifest)),
                 };
                 dirty.add(&item_path(MANIFESTS, content));
             }

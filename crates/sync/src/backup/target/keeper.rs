@@ -9,9 +9,9 @@ use serde_json::json;
 use super::books::Notes;
 use super::dirty::Dirty;
 use super::layout::{are_linked, has_stamp, is_mount, look, mount_error, parent, stored, with_reserve};
+use super::manifests;
 use crate::backup::catalog::{Body, Entry};
-use crate::folder::store::{self, MANIFESTS};
-use crate::folder::{BackupDisk, Manifest, Store, WHOLE, hash};
+use crate::folder::{BackupDisk, Manifest, Store, WHOLE, hash, store};
 use crate::merge::{ContentId, RelPath};
 
 /// In `.sync`. It lists the versions that no run has, for `restore --reverted`.
@@ -133,8 +133,10 @@ impl<'a, D: BackupDisk> Keeper<'a, D> {
 
     fn put_manifest(&mut self, manifest: &Manifest) {
         // A whole file can be read without its manifest, so a full disk need not stop its deletion.
-        if manifest.size() > WHOLE && Store::default().put_manifest(self.disk, manifest).is_ok() {
-            self.dirty.add(&store::item_path(MANIFESTS, manifest.content()));
+        if manifest.size() > WHOLE
+            && let Ok(path) = manifests::put(self.disk, manifest)
+        {
+            self.dirty.add(&path);
         }
     }
 

@@ -16,6 +16,7 @@ mod installation;
 mod keeper;
 mod lane;
 mod layout;
+mod manifests;
 mod moves;
 mod partial;
 mod recovery;

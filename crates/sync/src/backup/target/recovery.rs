@@ -5,7 +5,7 @@ use std::io;
 use super::books::Books;
 use super::dirty::Dirty;
 use super::layout::{NEW, PRIVATE_MODE, empty, own_directories, with_reserve};
-use super::{installation, moves};
+use super::{installation, manifests, moves};
 use crate::backup::catalog::{self, Ending, Head, Packs, Records, Report, Root};
 use crate::folder::BackupDisk;
 use crate::merge::RelPath;
@@ -34,6 +34,8 @@ pub(crate) fn recover<D: BackupDisk>(disk: &D) -> io::Result<(Head, Packs, Recor
     empty(disk, &RelPath::private(NEW))?;
     let recorded = books.records.runs().next_back().map_or_else(Root::empty, |(_, run)| run.root);
     if let Some(report) = books.head.running.take() {
+        // A torn manifest counts as missing, so this need not succeed.
+        let _ = manifests::remove_torn(disk, books.head.checked);
         if books.head.root != recorded {
             books.record(disk, Report { is_complete: false, ..report }, Ending::Interrupted)?;
         }

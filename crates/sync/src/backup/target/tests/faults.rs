@@ -9,8 +9,9 @@ use super::site::{Site, TIME, directory, file, patch, symlink, upload};
 use crate::backup::catalog::Entry;
 use crate::backup::destination::{Destination, Lane, Move};
 use crate::backup::target::Target;
-use crate::folder::testing::random;
-use crate::folder::{FileSystem, reserve};
+use crate::folder::store::{MANIFESTS, item_path};
+use crate::folder::testing::{manifest, random};
+use crate::folder::{FileSystem, Store, reserve};
 use crate::merge::{RelPath, WallTime};
 use crate::sim::disk::{Quirks, SimDisk};
 use crate::sim::net::path;
@@ -55,6 +56,9 @@ fn stop_everywhere(quirks: Quirks, can_flush_all: bool) {
         let night = site.run(|_, _| Ok(()));
         assert!(night.survey.lost.is_empty() && night.warnings.is_empty(), "after {calls} calls: {:?}", night.warnings);
         assert_eq!(site.plain(), site.head(), "after {calls} calls");
+        let content = manifest(&new).content();
+        let is_stored = site.disk.stat(&item_path(MANIFESTS, content)).is_ok();
+        assert_eq!(Store::default().manifest(&site.disk, content).unwrap().is_some(), is_stored, "after {calls} calls");
         if has_ended {
             return assert_eq!(site.head(), "a b b/new c d large moved to to/x tree");
         }
@@ -110,6 +114,19 @@ fn full_disk_refuses_files_but_takes_deletions_and_the_record() {
     assert_eq!(night.unwrap().refused(), ["large"]);
     assert_eq!([site.head(), site.plain()], ["", ""]);
     site.assert_readable();
+}
+
+#[test]
+fn full_disk_leaves_no_torn_manifest() {
+    let site = Site::simulated(Quirks::default());
+    let bytes = random("large", 100_000);
+    site.run(|_, _| Ok(()));
+    let night = site.try_run(|lane, _| {
+        site.disk.set_space(10);
+        upload(lane, "large", &bytes)
+    });
+    assert_eq!(night.unwrap().refused(), ["large"]);
+    assert!(site.disk.stat(&item_path(MANIFESTS, manifest(&bytes).content())).is_err());
 }
 
 #[test]
