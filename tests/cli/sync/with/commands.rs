@@ -92,6 +92,15 @@ fn forget_names_the_ignored_original_and_a_copy() {
 }
 
 #[test]
+fn backup_inside_its_source_is_neither_counted_nor_deleted() {
+    let site = Site::with_two_runs("docs/d/backup");
+    assert_eq!(site.run("status docs --json").json()["files"], 3);
+    site.run("forget docs d").expect(0);
+    assert_eq!(site.shell("ls docs/d"), "backup");
+    site.run("verify docs").expect(0);
+}
+
+#[test]
 fn forget_of_a_deleted_file_waits_for_a_host_that_is_down() {
     let site = Site::with_two_runs("web:docs");
     site.shell("rm docs/a");
@@ -113,7 +122,7 @@ fn backup_refuses_what_would_give_it_a_second_writer() {
         ("pair b", 2, "rsync -aH"),
         ("run b --receive-only", 2, "rsync -aH"),
         ("once b --with copy --send-only", 2, "rsync -aH"),
-        ("once mirror --with b --receive-only", 2, "rsync -aH"),
+        ("once mirror --with b --receive-only", 5, "rsync -aH"),
         ("forget b a", 1, "only receives"),
         ("restore b a", 1, "restore OTHER-DIR"),
     ] {

@@ -1,11 +1,11 @@
 //! A backup: the target of `--send-only`, and the link that leads to it.
 //!
-//! - `link` keeps the log, the index and the lock of each link outside the source. That state is only a cache.
-//! - `identity`, `limits` and `runs` are what the backup itself stores. `omissions` and `attributes` are part of a run.
-//! - `recorder` runs beside both engines, and turns the end of a run into its record.
-//! - `omitted_copies` names the files that no rule of their own keeps out.
-//! - `privacy` closes the backup to other users.
-//! - `origin` finds the right state for a command that names a source, and `kept` checks the versions of the runs.
+//! - `link` keeps the cache and the lock of each link outside the source.
+//! - `receiver` makes a run in the backup's directory, and `wire` carries the calls of a remote source to it.
+//! - `identity`, `limits`, `sources` and `runs` are what the backup stores beside its catalog. `privacy` closes it to other users.
+//! - `conversion` turns a backup of format 1 into one of trees, and `gc` cleans either.
+//! - `timeline` finds a run. `retrieval`, `attributes`, `history`, `verification` and `kept` read the runs for the commands.
+//! - `origin` finds the right state for a command that names a source, and `overview` counts the files for `status`.
 
 pub(super) mod attributes;
 pub(super) mod conversion;

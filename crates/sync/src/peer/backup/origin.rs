@@ -7,7 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use super::link::Link;
-use super::overview::is_in_a_run;
+use super::overview::{backups_inside, is_in_a_run};
 use crate::folder::{FileSystem, IgnoreRules, Kind};
 use crate::merge::{Entry, Moment, RelPath};
 use crate::peer::error::{Error, cannot};
@@ -72,7 +72,7 @@ impl Origin {
     }
 
     /// Deletes `top` and the paths below it for `forget`, because a run only reads its source. Ignored paths stay, even if a
-    /// link includes them. Returns the deleted paths.
+    /// link includes them, and so do the source's own backups. Returns the deleted paths.
     pub fn delete(&self, top: &RelPath) -> Result<Vec<RelPath>, Error> {
         let (home, mut paths) = (self.home(), Vec::new());
         let mut lines = Vec::new();
@@ -86,6 +86,9 @@ impl Origin {
                 .extend(found.ok().filter(|_| path == top || path.is_below(top)).map(|stat| (path.clone(), stat.kind)));
         });
         walked.map_err(home.read_error())?;
+        for backup in backups_inside(&home.root) {
+            paths.retain(|(path, _)| *path != backup && !path.is_below(&backup));
+        }
         for (path, kind) in paths.iter().rev() {
             let remove = || if *kind == Kind::Directory { disk.remove_directory(path) } else { disk.remove_file(path) };
             match disk.write_into(&path.parent().unwrap_or_default(), remove) {

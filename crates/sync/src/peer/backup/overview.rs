@@ -1,7 +1,10 @@
 //! What commands need to know about the files of a source or of a backup of trees, neither of which has a log.
 
 use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 
+use super::link::Link;
 use super::runs::Ledger;
 use crate::backup::reader::Reader;
 use crate::folder::{Disk, FileSystem, IgnoreRules, Kind};
@@ -26,10 +29,12 @@ impl Overview {
     /// Counts the files that the rules of `link` admit. The inner error is a file with rules that cannot be read.
     pub fn of_source(link: &Home) -> Result<io::Result<Self>, Error> {
         let last = Ledger::read(link)?.last;
+        let backups = backups_inside(&link.root);
         let mut overview = Self::default();
-        let walked = IgnoreRules::walk(&link.disk()?, None, |_, found| {
+        let walked = IgnoreRules::walk(&link.disk()?, None, |path, found| {
             if let Ok(stat) = found
                 && stat.kind == Kind::File
+                && !backups.iter().any(|backup| path.is_below(backup))
             {
                 overview.all.add_file(stat.size);
                 if last.as_ref().is_none_or(|run| stat.ctime >= run.time) {
@@ -64,6 +69,17 @@ impl Overview {
             ["catalog", "catalog-copy"].iter().map(|name| bytes_in(&reader.disk, &RelPath::private(name))).sum();
         Ok(overview)
     }
+}
+
+/// Returns the backups of `source` that lie in it.
+pub(super) fn backups_inside(source: &Path) -> Vec<RelPath> {
+    let Ok(top) = source.canonicalize() else { return Vec::new() };
+    let inside = |link: &Link| {
+        let place = Path::new(&link.record.route.with);
+        let place = if place.is_absolute() { place.canonicalize().ok()? } else { return None };
+        RelPath::from_slice(place.strip_prefix(&top).ok()?.as_os_str().as_bytes()).ok()
+    };
+    Link::of(source).iter().filter_map(inside).collect()
 }
 
 fn bytes_in(disk: &Disk, directory: &RelPath) -> u64 {
