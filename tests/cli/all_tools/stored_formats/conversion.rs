@@ -126,7 +126,9 @@ fn assert_runs_restore_as_before(name: &str) {
     assert_eq!(sample.restore(""), last, "{name}");
 
     sample.shell("mkdir another; echo new >another/new");
-    sample.run("once another --with backup --send-only --keep 36500d --prefer here --yes-delete 10000").expect(0);
+    sample
+        .run("once another --with backup --send-only --keep 36500d --prefer here --yes-delete 10000 --reset-rules")
+        .expect(0);
     assert_eq!(sample.restore_each(&starts), before, "{name}");
     assert_eq!(sample.runs("kept")[..kept.len()], kept, "{name}");
     assert_eq!(Vec::from_iter(sample.restore("").paths.into_keys()), [Path::new("new")], "{name}");
@@ -220,7 +222,7 @@ fn file_that_the_first_run_excludes_stays_in_the_old_runs() {
 fn old_runs_expire_by_the_ages_of_their_versions() {
     let sample = Sample::new(NIGHTS);
     sample.run(NIGHT).expect(0);
-    let first_note = sample.holders_of("first").trim_end().replace("backup/.sync/", "");
+    let first_note = sample.shell("cd backup/.sync; grep -rlx first chunks").trim_end().to_owned();
     sample.shell(&format!("sed -i 's|^\\({first_note}\\) [0-9]*|\\1 1000000000000000000|' backup/.sync/old-items"));
     // This night must not read the old log.
     sample.shell("mv backup/.sync/events.jsonl log; echo damaged >backup/.sync/events.jsonl");
