@@ -88,7 +88,10 @@ pub(in crate::peer) fn select(
 ) -> Option<List> {
     let all = LazyCell::new(|| runs::old(home).unwrap_or_default());
     let Some(last) = run.or_else(|| all.last()) else {
-        // No run has ended. Earlier releases pin no such line.
+        // No run has ended. Earlier releases pin no such line, but each run after the conversion does.
+        if home.stores_trees().ok()? && !runs::is_cut(home) {
+            return None;
+        }
         return pinned(home).ok()?.iter().any(|line| line == IgnoreRules::BACKUP).then(List::default);
     };
     let latest = last.attributes?;
