@@ -236,11 +236,6 @@ impl Home {
         self.peers().map(|peers| !peers.is_empty() && peers.values().all(|peer| peer.backup))
     }
 
-    /// Returns false if the directory has been copied since its last run.
-    pub(super) fn is_original(&self) -> bool {
-        read_folder(&self.base).is_ok_and(|folder| fs::metadata(&self.base).is_ok_and(|at| at.ino() == folder.inode))
-    }
-
     pub fn read_error(&self) -> impl Fn(io::Error) -> Error {
         cannot("read", &self.root)
     }

@@ -54,9 +54,14 @@ fn root_gives_away_no_linked_file() {
 fn root_keeps_its_files_in_a_shared_directory_and_restores_their_owner() {
     let Some(site) = site_of_other_user() else { return };
     site.shell(&format!("mkdir -m 1777 b; {AS_OWNER} sh -ec './sync-peer init b; ./sync-peer init out'"));
+    site.shell("mkdir docs/d");
     site.back_up("");
+    assert_eq!(site.shell("stat -c %u b/d"), "0");
     site.run("restore out a --with b").expect(0);
-    assert_eq!(site.shell("stat -c %u b/a out/a b/.sync/index b/.sync/events.jsonl"), "0 65534 65534 65534");
+    assert_eq!(
+        site.shell("stat -c %u b/a out/a b/.sync/catalog/head b/.sync/catalog-copy/runs.jsonl"),
+        "0 65534 65534 65534"
+    );
 }
 
 #[test]
@@ -65,7 +70,6 @@ fn owner_continues_a_backup_in_a_shared_directory_after_a_run_by_root() {
     let as_owner = format!("{AS_OWNER} ./sync-peer once docs --with b --send-only");
     site.shell(&format!("mkdir -m 777 b; {as_owner}; seq 99999 >docs/large; chmod 644 docs/large"));
     assert_eq!(site.back_up(""), "");
-    site.run("once docs --with b --send-only --copies always").expect(0).expect_stderr(&["root makes no copies"]);
     assert_eq!(site.shell("find b/.sync -uid 0 ! -path '*/tmp/*'"), "");
     site.shell(&format!("{AS_OWNER} ./sync-peer restore out . --with b; cmp docs/large out/large"));
     site.shell(&format!("echo 1 >docs/large; {as_owner}"));

@@ -83,6 +83,8 @@ struct Progress {
     is_running: bool,
     /// Those of the last run. The warnings about them have been given.
     known_omissions: Option<Omissions>,
+    /// True if the last run was one of `sync-peer run`, which warns of the limits only at its start.
+    follows_continuous: bool,
     privacy_warning: Option<String>,
 }
 
@@ -120,10 +122,10 @@ impl Receiver {
         } else {
             if !self.order.is_dry {
                 let (_, _, records) = target::recover(&home.disk()?).map_err(cannot("repair", &home.root))?;
-                let mut ended = records.runs().filter(|(_, run)| run.ending == Ending::Ended);
-                progress.known_omissions = ended
-                    .rfind(|(_, run)| run.report.omissions.is_some())
-                    .and_then(|(_, run)| run.report.omissions.clone());
+                let ended =
+                    || records.runs().rev().filter(|(_, run)| run.ending == Ending::Ended).map(|(_, run)| &run.report);
+                progress.known_omissions = ended().find_map(|report| report.omissions.clone());
+                progress.follows_continuous = ended().next().is_some_and(|last| last.is_continuous);
             }
             self.open_target(&home)?;
         }
@@ -362,10 +364,10 @@ impl Destination for Receiver {
             Err(error) => warnings.push(format!("cannot remove old versions: {error}")),
         }
         warnings.extend(target.finish(report)?);
-        if !report.is_continuous {
+        let mut progress = lock(&self.progress);
+        if !(report.is_continuous && progress.follows_continuous) {
             warnings.extend(limits::warning_of_defaults(home));
         }
-        let mut progress = lock(&self.progress);
         progress.is_running = false;
         warnings.extend(progress.privacy_warning.take());
         warnings.extend(report.vanished.text());
