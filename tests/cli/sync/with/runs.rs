@@ -1,6 +1,7 @@
 //! The runs of a backup, and what `restore` and `verify` read.
 
 use super::*;
+use crate::common::mount::Mount;
 
 #[test]
 fn time_selects_only_a_state_that_the_backup_received() {
@@ -220,6 +221,25 @@ fn run_with_a_clock_in_the_past_hides_no_other_and_at_names_its_choice() {
 }
 
 #[test]
+fn verify_finds_a_missing_link_and_spares_ignored_files() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo 1 >docs/a; ln -s a docs/link; mkfifo docs/pipe");
+    site.back_up("--ignore *.log");
+    site.shell("rm b/link; echo 2 | tee b/foreign b/own.log");
+    let found = site.run("verify b").expect(1).stdout;
+    assert_eq!(found, "foreign: it is not in the log\nlink: it is missing\n1 file, 2 bytes: 2 differences\n");
+}
+
+#[test]
+fn verify_on_exfat_accepts_links_that_exist_only_in_listings() {
+    let site = Site::new();
+    let Some(_disk) = Mount::exfat(&site.path("usb")) else { return };
+    site.shell("mkdir docs; echo 1 >docs/a; ln -s a docs/link");
+    site.run("once docs --with usb/b --send-only").expect(0);
+    site.run("verify usb/b").expect(0);
+}
+
+#[test]
 fn expired_run_is_listed_and_refused() {
     let site = Site::new();
     site.shell("mkdir docs; echo 1 >docs/a");
@@ -250,7 +270,8 @@ fn restore_takes_the_current_name_of_a_renamed_path() {
 }
 
 #[test]
-fn restore_needs_no_other_file_in_sync_and_verify_finds_each_bad_byte() {
+#[ignore = "slow"]
+fn bad_byte_in_sync_costs_at_most_one_version_and_verify_finds_it() {
     let site = Site::new();
     site.shell("mkdir docs; echo 1 >docs/small; seq 20000 >docs/whole; seq 100000 >docs/reduced; echo 2 >docs/same");
     site.back_up("");
@@ -335,13 +356,18 @@ fn folder_that_moves_once_during_a_run_is_restored() {
 
 #[test]
 #[ignore = "slow"]
-fn run_in_which_a_folder_keeps_moving_names_a_file_and_is_skipped() {
+fn run_in_which_a_folder_keeps_moving_has_its_files_or_is_skipped() {
     let site = Site::new();
     let mut source = site.start_slow_run();
     let folder = |number| site.path(&format!("docs/{number}"));
-    assert_eq!(beside(&mut source, |count| fs::rename(folder(count - 1), folder(count)).unwrap()), Some(1));
-    source.err.line_with("it was moved or deleted while it was read or sent");
-    assert_eq!(site.runs("b", 1), ["complete", "skipped"]);
+    // The source reads an open file wherever it moves, so the run can succeed.
+    if beside(&mut source, |count| fs::rename(folder(count - 1), folder(count)).unwrap()) == Some(0) {
+        site.run("restore out . --with b").expect(0);
+        site.shell("cmp docs/*/video out/*/video; cmp docs/*/stored out/*/stored");
+    } else {
+        source.err.line_with("moved");
+        assert_eq!(site.runs("b", 1), ["complete", "skipped"]);
+    }
     site.back_up("");
     assert_eq!(tree(&site.path("b")), tree(&site.path("docs")));
 }

@@ -50,10 +50,6 @@ impl<D: BackupDisk> Reader<D> {
         Trees { disk: &self.disk, packs: &self.packs }
     }
 
-    pub(crate) fn with_trees<T>(&self, work: impl FnOnce(&Trees<'_, D>) -> io::Result<T>) -> io::Result<T> {
-        work(&self.trees())
-    }
-
     pub(crate) const fn erased(&self, run: u64) -> Erased<'_> {
         self.erasures.of_run(run)
     }

@@ -27,8 +27,9 @@ pub(in crate::peer) struct TreeRun {
 }
 
 impl TreeRun {
+    /// The root is left out, so that a run keeps its id while it is under way.
     pub(in crate::peer) fn id(&self) -> EventId {
-        id_of(self.number, &self.report)
+        EventId(blake3::hash([self.number.to_le_bytes(), self.report.time.0.to_le_bytes()].as_flattened()).into())
     }
 
     /// Returns false also for a record that `sync-peer run` has made in the middle of a transfer.
@@ -40,15 +41,6 @@ impl TreeRun {
     pub(super) fn start(&self) -> String {
         format_time(self.report.time)
     }
-}
-
-pub(in crate::peer) fn run_id(number: u64, record: &Record) -> EventId {
-    id_of(number, &record.report)
-}
-
-/// The root is left out, so that a run keeps its id while it is under way.
-fn id_of(number: u64, report: &Report) -> EventId {
-    EventId(blake3::hash([number.to_le_bytes(), report.time.0.to_le_bytes()].as_flattened()).into())
 }
 
 pub(in crate::peer) struct Timeline {

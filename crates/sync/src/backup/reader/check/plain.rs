@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use rustix::fs::FileType;
 
 use super::{Difference, Done};
-use crate::backup::catalog::{Body, Entry, pair_up};
+use crate::backup::catalog::{Body, DIRECTORIES, Entry, pair_up};
 use crate::backup::reader::Reader;
 use crate::backup::reader::index::stored_manifest;
 use crate::backup::tasks::{self, lock};
@@ -160,11 +160,18 @@ impl<D: BackupDisk> Worker<'_, D> {
 fn compare_link(disk: &impl BackupDisk, path: &RelPath, target: &[u8]) -> io::Result<Option<Difference>> {
     match disk.status(path) {
         // On exFAT, a symbolic link exists only in its listing.
-        Err(error) if is_absent(&error) && disk.lasting_id().is_some() => Ok(None),
+        Err(error) if is_absent(&error) && may_lack_links(disk) => Ok(None),
         Err(error) => Err(error),
         Ok(status) if status.kind != FileType::Symlink => Ok(Some(Difference::OtherType)),
         Ok(_) => Ok((*disk.read_link(path)? != *target).then_some(Difference::OtherTarget)),
     }
+}
+
+/// The disks without symbolic links store no modes either.
+fn may_lack_links(disk: &impl BackupDisk) -> bool {
+    // The mode of a file of our own mostly shows that, also on a read-only disk.
+    let head = RelPath::private(&format!("{}/head", DIRECTORIES[0]));
+    disk.status(&head).is_ok_and(|status| status.mode & 0o100 != 0) || !disk.keeps_modes(&RelPath::root())
 }
 
 /// Explains why a path of the head cannot be opened.
