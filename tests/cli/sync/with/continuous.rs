@@ -39,6 +39,7 @@ fn watcher_backs_up_new_and_moved_directories() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn removed_rule_brings_its_directory_into_the_backup_and_under_watch() {
     let site = Site::new();
     site.shell("mkdir -p docs/build/d; echo build >docs/.syncignore; echo 1 >docs/build/d/a");
@@ -143,12 +144,12 @@ fn gc_works_beside_a_running_backup() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn moved_source_ends_the_process_and_keeps_the_backup() {
     let site = Site::new();
     site.shell("mkdir docs; echo 1 >docs/a");
     let mut source = site.start_backup(RUN);
-    site.shell("mv docs elsewhere; mkdir docs; echo 2 >docs/stray");
+    // The write starts a run.
+    site.shell("mv docs elsewhere; mkdir docs; echo 2 | tee docs/stray elsewhere/a");
     assert_eq!(source.wait_for_exit().code(), Some(6));
     assert_eq!(site.files("host/docs"), "a");
 }

@@ -28,6 +28,7 @@ use super::partner::{BackupEvent, BackupJob, BackupRun, Partner};
 use super::side::Mismatch;
 use super::target::{self, Target};
 use crate::merge::RelPath;
+use crate::peer::backup::link::Source;
 use crate::peer::connect::RECONNECT_BACKOFF;
 use crate::peer::control::{self, Call};
 use crate::peer::engine::Event;
@@ -92,6 +93,7 @@ impl Continuous<'_> {
             waiting: Vec::new(),
             link: None,
             displaced: Box::pin(std::future::pending()),
+            source_inode: Source::at(self.source).inode,
             has_run: false,
             has_trusted: false,
             watch_warning: None,
@@ -140,6 +142,7 @@ struct Runs<'a, O> {
     /// Set once this process has the lock of the link.
     link: Option<Home>,
     displaced: Pin<Box<dyn Future<Output = ()>>>,
+    source_inode: Option<u64>,
     /// True once a run has reached its end.
     has_run: bool,
     /// True once the link has had the id of its backup.
@@ -174,6 +177,10 @@ impl<O: Observer> Runs<'_, O> {
 
     /// Makes one attempt, and meanwhile answers the other commands.
     async fn run_once(&mut self, partner: &mut Partner) -> Result<Option<Ending>, PartnerError> {
+        // A run must not meet another directory before `displaced` has noticed it.
+        if self.link.is_some() && Source::at(self.options.source).inode != self.source_inode {
+            return Ok(Some(Ending::Displaced));
+        }
         // A run would renew the trust that `untrust` has ended.
         if self.has_trusted && !self.trusts_backup()? {
             return Err(Mismatch::Untrusted { place: self.options.target.to_string() }.into());
