@@ -145,7 +145,7 @@ fn running_backup_names_a_rule_that_begins_to_match() {
     let site = Site::new();
     site.shell("mkdir docs; echo .env >docs/.syncignore");
     let source = site.start("run docs --with b --send-only -q");
-    site.wait_for("b/.sync/runs.jsonl");
+    site.wait_for("b/.sync/catalog/runs.jsonl");
     site.shell("echo 1 >docs/.env");
     source.err.line_with("not backed up: .env");
 }
@@ -191,7 +191,6 @@ fn omitted_rule_applies_until_it_is_reset_even_without_the_cache() {
         site.run("once docs --with b --send-only").expect(1).expect_stderr(&["had --ignore 'key'", "--reset-rules"]);
     }
     assert_eq!(site.files("b"), "a b");
-    let _own_process = site.start("run b --receive-only --no-discovery --listen 127.0.0.1:0");
     site.shell("find state -name pinned -delete");
     site.run("once docs --with b --send-only").expect(1).expect_stderr(&["had --ignore 'key'"]);
     site.back_up("--reset-rules");

@@ -195,6 +195,11 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         &self.survey.lost
     }
 
+    /// Returns the paths that a stranger has added to the plain copy, or has edited there.
+    pub(crate) fn foreign(&self) -> &[RelPath] {
+        &self.survey.foreign
+    }
+
     /// Visits each path of the source and of the backup. With `reads_files`, it hashes the files that may equal the backup's.
     pub(crate) fn inspect(&self, reads_files: bool, visit: &mut dyn FnMut(Pair<'_>)) -> io::Result<()> {
         let Self { disk, blocks, cache, scan, .. } = self;

@@ -130,18 +130,29 @@ impl Subject {
         // A run in the future says nothing about the age of a file.
         let mut counter = Counter::new(self.last_run.filter(|time| *time <= wall_time()));
         let mut actions = Vec::new();
+        let mut strays = BTreeSet::from_iter(source.foreign());
         source.inspect(lists_actions, &mut |pair| {
             counter.add(&pair);
             if lists_actions {
-                actions.extend(self.action(&pair, source.lost()));
+                let action = self.action(&pair, source.lost());
+                if action.is_some() || pair.here.is_some() {
+                    strays.remove(pair.path);
+                }
+                actions.extend(action);
             }
         })?;
+        if lists_actions {
+            actions.extend(strays.into_iter().map(|path| Action::new(path, Where::There, None)));
+        }
         actions.sort_by(|a, b| a.path.cmp(&b.path));
         Ok((Meeting::of_backup(actions), counter.finish()))
     }
 
     fn action(&self, &Pair { path, here, there, is_ignored }: &Pair<'_>, lost: &BTreeSet<RelPath>) -> Option<Action> {
         let is_lost = !lost.is_empty() && (lost.contains(path) || path.ancestors().any(|at| lost.contains(&at)));
+        if is_lost && here.is_none() {
+            return None;
+        }
         if let (Some(seen), Some(old), false) = (here, there, is_lost) {
             let has_other_date = old.size().is_some() && old.mtime != seen.mtime;
             let has_other_mode = old.mode != seen.mode && !matches!(seen.shape, Shape::Other);
