@@ -14,7 +14,9 @@ use netbelt_sync::sim::storm::{Figures, Storm};
 
 fn run_seeds(seeds: Range<u64>) -> Figures {
     let mut sum = Figures::default();
-    let plan = Plan { nodes: Storm::COUNT, ..Plan::default() };
+    // Backups have their own tests.
+    let faults = Storm::faults().into_iter().filter(|kind| *kind != Kind::Own("backup")).collect();
+    let plan = Plan { nodes: Storm::COUNT, faults: Some(faults), ..Plan::default() };
     let threads = available_parallelism().unwrap_or(NonZeroUsize::MIN);
     sweep::<Storm>(seeds, threads, &plan, false, |seed, result| {
         let report = result.unwrap_or_else(|e| panic!("{e} (netsim sync --seed {seed} --peers {})", plan.nodes));
@@ -45,12 +47,12 @@ fn run_nights(seeds: impl IntoIterator<Item = u64>) -> u64 {
 }
 
 #[test]
-fn chosen_seeds_restore_every_kept_run() {
+fn chosen_seeds_keep_the_promises_of_once() {
     assert!(run_nights([1, 5, 36, 49, 213, 8_811_930, 17_990_902_762_297]) > 0, "the sources must change");
 }
 
 #[test]
-fn seeds_of_fixed_faults_restore_every_kept_run() {
+fn seeds_of_fixed_faults_keep_the_promises_of_once() {
     let seeds = [
         17_990_688_475_009_491,
         17_990_688_475_009_973,
@@ -76,7 +78,7 @@ fn seeds_of_fixed_faults_restore_every_kept_run() {
 
 #[test]
 #[ignore = "slow"]
-fn every_seed_restores_every_kept_run() {
+fn every_seed_keeps_the_promises_of_once() {
     assert!(run_nights(0..200) > 300, "most runs must succeed");
 }
 
@@ -136,7 +138,7 @@ fn run_backups(seeds: impl IntoIterator<Item = u64>) -> backups::Figures {
 /// `NETBELT_SEED` selects one seed, or the first of `NETBELT_SEEDS`.
 #[test]
 #[ignore = "slow"]
-fn every_seed_keeps_the_runs_of_a_backup() {
+fn every_seed_restores_every_kept_run() {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("the variable is a number"));
     let first = number("NETBELT_SEED");
     let count = number("NETBELT_SEEDS").unwrap_or(if first.is_some() { 1 } else { 2000 });

@@ -186,7 +186,7 @@ async fn synchronise_one(
     let start = if once.is_some() && partner.is_some() { Worker::start_unwatched } else { Worker::start };
     let mut printer = printer.with_stop(stop.clone());
     let on_event = move |event: &Event<'_>| printer.print(event);
-    let briefing = Briefing { pinned: rules, mirror: None, census: partner.as_mut().and_then(|it| it.census.take()) };
+    let briefing = Briefing { pinned: rules, mirror: None, walk: partner.as_mut().and_then(|it| it.walk.take()) };
     let mut worker = start(&home, config, &briefing, Box::new(on_event)).map_err(of_sync)?;
     if !has_peers {
         let dir = run.dir.display();

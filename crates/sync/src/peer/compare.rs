@@ -41,8 +41,6 @@ pub(super) enum Role {
     Peer,
     /// Only the log counts.
     Mirror,
-    /// The disk always wins.
-    Source,
 }
 
 /// A change of one path in one directory.
@@ -105,7 +103,7 @@ struct Candidate<'a> {
 
 impl<'a> Candidate<'a> {
     fn publishes(self) -> bool {
-        self.role == Role::Source || self.role == Role::Peer && self.state.is_changed
+        self.role == Role::Peer && self.state.is_changed
     }
 
     fn version(self) -> Option<&'a Entry> {
@@ -118,7 +116,7 @@ impl<'a> Candidate<'a> {
 
     fn supersedes(self, other: Self) -> bool {
         let builds_on_log = !self.publishes() || self.state.was_current;
-        self.role == Role::Source || !other.publishes() && self.has_events_of(other) && builds_on_log
+        !other.publishes() && self.has_events_of(other) && builds_on_log
     }
 
     /// Orders concurrent versions as the merge does.

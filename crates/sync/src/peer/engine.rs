@@ -15,7 +15,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::always_true::AlwaysTrue;
 use super::backup::limits::{REMOVED_FOR_SPACE, WARNING_INTERVAL};
-use super::backup::recorder::{Recorder, Reply};
 use super::calendar::Calendar;
 use super::clock::wall_time;
 use super::error::Error;
@@ -81,11 +80,6 @@ pub(super) enum Input {
     Request {
         request: Request,
         reply_to: oneshot::Sender<Response>,
-    },
-    /// Makes the backup record the run of `once --send-only`.
-    EndRun {
-        is_complete: bool,
-        reply_to: Reply,
     },
     /// Closes the engine and ends the thread.
     Stop,
@@ -174,9 +168,9 @@ pub struct Config {
 /// Runs the engine until it receives `Input::Stop`. Fails if the engine cannot write to the disk.
 pub(super) fn run(
     home: &Home,
-    (engine, to_watcher, mut recorder): (&mut Engine<Disk>, RulesSender, Option<Recorder>),
+    (engine, to_watcher): (&mut Engine<Disk>, RulesSender),
     epoch: Instant,
-    mut config: Config,
+    config: Config,
     inbox: &Receiver<Input>,
     mut on_event: impl FnMut(&Event<'_>),
     mut on_status: impl FnMut(SyncStatus),
@@ -197,12 +191,9 @@ pub(super) fn run(
     engine.set_unwatched(BTreeSet::from([RelPath::root()]));
     let (mut has_watcher, mut has_met_peer) = (false, false);
     engine.keep_old_versions(config.keep);
-    // The link of a backup has no old versions.
-    let disk = (!home.is_link()).then(|| home.disk()).transpose().map_err(io::Error::other)?;
-    let mut calendar = disk.map(|disk| Calendar::open(disk, clock(epoch)));
-    calendar.iter().for_each(|calendar| engine.trust_clock_until(calendar.trusted()));
+    let mut calendar = Calendar::open(home.disk().map_err(io::Error::other)?, clock(epoch));
+    engine.trust_clock_until(calendar.trusted());
     let mut warn_of_removals_at = epoch;
-    recorder.iter().for_each(|recorder| recorder.on_start(engine));
     engine.keep_copies(config.copies);
     engine.review_git_indexes();
     engine.allow_deletes(config.yes_delete.unwrap_or(0));
@@ -215,7 +206,7 @@ pub(super) fn run(
     let (mut rescan_at, mut clean_at, mut status_at) =
         (epoch + RESCAN_INTERVAL, epoch + FIRST_CLEAN_DELAY, epoch + STATUS_INTERVAL);
     loop {
-        calendar.iter_mut().for_each(|calendar| calendar.on_clock(clock(epoch)));
+        calendar.on_clock(clock(epoch));
         let mut wait = match engine.work(clock(epoch))? {
             Work::More => Some(Duration::ZERO),
             Work::Until(time) => time.map(|time| time.since(clock(epoch).now)),
@@ -224,14 +215,12 @@ pub(super) fn run(
             if engine.rescan() {
                 scan_began = Some(rescan_at);
             }
-            recorder.iter_mut().for_each(Recorder::on_change);
             rescan_at += RESCAN_INTERVAL;
             wait = Some(Duration::ZERO);
         }
         if Instant::now() >= clean_at {
-            calendar.iter_mut().for_each(|calendar| engine.trust_clock_until(calendar.end_day()));
-            // The recorder of a backup notes its runs itself.
-            calendar.iter().filter(|_| recorder.is_none()).for_each(Calendar::end_run);
+            engine.trust_clock_until(calendar.end_day());
+            calendar.end_run();
             engine.clean_expired();
             engine.review_git_indexes();
             clean_at += DAY;
@@ -281,12 +270,7 @@ pub(super) fn run(
             last_in_sync
                 .record(outboxes.keys().copied().filter(|peer| engine.is_in_step(*peer)), engine.history().count());
         }
-        if let Some(recorder) = &mut recorder {
-            if now.as_ref().is_some_and(|now| recorder.on_status(engine, now)) {
-                wait = Some(Duration::ZERO);
-            }
-            recorder.warnings.drain(..).for_each(|text| on_event(&Event::Warning(&text)));
-        } else if is_idle && Instant::now() >= warn_of_removals_at && warn_of_removals(engine, &mut on_event) {
+        if is_idle && Instant::now() >= warn_of_removals_at && warn_of_removals(engine, &mut on_event) {
             warn_of_removals_at = Instant::now() + WARNING_INTERVAL;
         }
         pending_requests.retain_mut(|request| !request.try_respond(engine, now.as_ref(), is_idle));
@@ -308,7 +292,6 @@ pub(super) fn run(
             .min(rescan_at)
             .min(clean_at)
             .min(left.stale_until.unwrap_or(clean_at))
-            .min(recorder.as_ref().and_then(Recorder::paused_until).unwrap_or(clean_at))
             .saturating_duration_since(Instant::now());
         // Further contents would be dropped, and would have to be requested again. Commands must not wait for long, though.
         if !is_idle && engine.has_enough() && Instant::now() < paused_until {
@@ -330,13 +313,6 @@ pub(super) fn run(
                         on_event(&Event::Joined(peer));
                     }
                     engine.join(peer);
-                    if let Some(recorder) = &mut recorder {
-                        recorder.on_join(engine, peer);
-                        // An agent has the limits of its run. The backup's own process must follow the stored ones.
-                        config.keep =
-                            config.receives_only.and_then(|_| recorder.stored_limits()).unwrap_or(config.keep);
-                        engine.keep_old_versions(config.keep);
-                    }
                     has_met_peer = true;
                     if config.verifies_peers || pending_requests.iter().any(PendingRequest::waits_for_peers) {
                         engine.ask_to_scan(peer);
@@ -351,14 +327,7 @@ pub(super) fn run(
                     }
                 }
                 Input::Received { peer, connection, packets, permit } => {
-                    let receive = |packet| match (packet, &mut recorder) {
-                        (Packet::Note(note), Some(recorder)) => {
-                            let now = current_status(engine, outboxes.keys(), has_watcher, &mut left, 0);
-                            recorder.on_note(engine, &now, (peer, &note))
-                        }
-                        (_, Some(recorder)) if recorder.has_ended_run(peer) => Ok(Ok(())),
-                        (packet, _) => engine.receive_packet(peer, packet),
-                    };
+                    let receive = |packet| engine.receive_packet(peer, packet);
                     if outboxes.get(&peer).is_some_and(|outbox| outbox.connection == connection)
                         && let Err(what) = receive_all(packets, receive)?
                     {
@@ -372,7 +341,6 @@ pub(super) fn run(
                     drop(permit);
                 }
                 Input::Changed(changes, at) => {
-                    recorder.iter_mut().for_each(Recorder::on_change);
                     for change in changes {
                         match change {
                             Change::Path(path) => engine.touch(path, false),
@@ -400,12 +368,6 @@ pub(super) fn run(
                     let now = current_status(engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_RESPONSE);
                     pending_requests.push(PendingRequest::new(request, reply_to, engine, &now, &recent));
                 }
-                Input::EndRun { is_complete, reply_to } => {
-                    let now = current_status(engine, outboxes.keys(), has_watcher, &mut left, 0);
-                    if let Some(recorder) = &mut recorder {
-                        recorder.end_run(engine, &now, is_complete, Some(reply_to));
-                    }
-                }
                 Input::Stop => {
                     // `once` ends before the first regular clean-up.
                     if has_met_peer && let Err(error) = engine.clean_now() {
@@ -413,12 +375,9 @@ pub(super) fn run(
                     }
                     // A peer can end the run after the last message, before the engine has reported its status.
                     let now = current_status(engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_UPDATE);
-                    if let Some(recorder) = &mut recorder {
-                        recorder.on_stop(engine, &now);
-                        recorder.warnings.drain(..).for_each(|text| on_event(&Event::Warning(&text)));
-                    } else {
-                        warn_of_removals(engine, &mut on_event);
-                        calendar.iter().filter(|_| has_met_peer).for_each(Calendar::end_run);
+                    warn_of_removals(engine, &mut on_event);
+                    if has_met_peer {
+                        calendar.end_run();
                     }
                     on_status(now);
                     netbelt_heap::trim(); // the last compaction must not add to the peak of a transfer

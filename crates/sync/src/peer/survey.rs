@@ -97,17 +97,7 @@ impl Surveyor {
             Err(Error::Unprepared { .. }) => History::new(),
             home => home?.read_log(false)?,
         };
-        Self::with(root, Disk::open(root), history, pinned)
-    }
-
-    /// Opens the source of a backup, with the log and the index of `state`.
-    pub(super) fn of_source(root: &Path, state: Option<&Home>, pinned: &[String]) -> Result<Self, Error> {
-        let history = state.map_or_else(|| Ok(History::new()), |home| home.read_log(false))?;
-        Self::with(root, Disk::open_source(root, state.map(|home| &*home.base)), history, pinned)
-    }
-
-    fn with(root: &Path, disk: io::Result<Disk>, history: History, pinned: &[String]) -> Result<Self, Error> {
-        let disk = disk.map_err(cannot("open", root))?;
+        let disk = Disk::open(root).map_err(cannot("open", root))?;
         let mut rules = IgnoreRules::read_with(&disk, Some(pinned)).map_err(cannot("read", root))?;
         if !root.join(".sync/folder.json").exists() {
             rules.set_defaults(pinned);

@@ -13,11 +13,6 @@ use tracing::Span;
 
 use super::add_rules::{pin, review_standby};
 use super::at_rest;
-use super::backup::Gaps;
-use super::backup::limits::{self, Limits};
-use super::backup::omissions::Census;
-use super::backup::recorder::Recorder;
-use super::clock::wall_time;
 use super::connect::Connections;
 use super::control;
 use super::engine::{self, Config, Event, Input};
@@ -30,7 +25,7 @@ use super::status::SyncStatus;
 use crate::folder::{is_full, reserve};
 use crate::merge::DeviceId;
 use crate::peer::noise::End;
-use crate::sync::{Copies, Engine, LogError};
+use crate::sync::{Copies, Engine, LogError, Walk};
 use netbelt_base::tcp;
 use netbelt_base::threads;
 
@@ -62,7 +57,7 @@ pub struct Briefing {
     /// The mirror for which the engine starts, with its rules.
     pub mirror: Option<(DeviceId, Vec<String>)>,
     /// The state of the disk a moment ago.
-    pub census: Option<Census>,
+    pub walk: Option<Walk>,
 }
 
 type OnEvent = Box<dyn FnMut(&Event<'_>) + Send>;
@@ -104,6 +99,13 @@ impl Worker {
         briefing: Option<&Briefing>,
         mut on_event: OnEvent,
     ) -> Result<(Self, RulesReceiver), Error> {
+        // An engine installs files, but a source must not change. 0.4.0 has kept the state of a link in the source's own `.sync`.
+        if home.is_link() || (config.receives_only.is_none() && home.has_only_backups()?) {
+            let root = home.root.display();
+            return Err(Error::Rejected(format!(
+                "{root} is only the source of a backup, which has its versions: use restore --with BACKUP, or gc in the backup"
+            )));
+        }
         let (to_watcher, new_rules) = rules_channel().map_err(spawn_error)?;
         let (claim, Start { life, past, receives_only }) = home.lock_for_engine(config.receives_only, config.keep)?;
         at_rest::forget(home);
@@ -111,15 +113,8 @@ impl Worker {
             pin(home, &briefing.pinned)?;
             review_standby(home, &briefing.pinned)?;
         }
-        let Briefing { mirror, census, .. } = briefing.cloned().unwrap_or_default();
-        let recorder = Recorder::open(home, !config.verifies_peers, census.as_ref())?;
-        let is_backup = home.source()?.is_some();
-        if home.is_link() {
-            (config.keep, config.copies) = (limits::DEFAULT, Copies::Never); // the backup keeps the old versions
-        } else if is_backup && config.receives_only.is_some() {
-            config.keep = Limits::default().in_force(home)?;
-        }
-        if !netbelt_os::folder::can_find_writers() && !home.is_link() {
+        let Briefing { mirror, walk, .. } = briefing.cloned().unwrap_or_default();
+        if !netbelt_os::folder::can_find_writers() {
             tracing::warn!("open files cannot be listed here, so only sync-peer gc --force removes old versions");
         }
         let (to_engine, inbox) = channel();
@@ -133,12 +128,9 @@ impl Worker {
             }
             config.copies = Copies::Existing;
         }
-        // Commands such as `gc` must not change a source whose `.sync` is from 0.4.0.
-        let sends_only = home.is_link() || config.receives_only.is_none() && home.has_only_backups()?;
         let (epoch, span) = (Instant::now(), Span::current());
         let work = move || {
             let _span = span.enter();
-            let started = wall_time();
             let mut freed_last = None;
             let open = |disk| Engine::open(disk, own.key.clone(), life, past, engine::clock(epoch), true);
             let opened = open(disk).or_else(|error| match (&error, own.disk()) {
@@ -153,22 +145,18 @@ impl Worker {
                 if let Some((id, lines)) = mirror {
                     engine.expect_mirror(id, lines, true);
                 }
-                if own.is_link() && config.verifies_peers {
-                    engine.begin_run(census.as_ref().map_or(started, |census| census.began));
+                if let Some(walk) = &walk {
+                    engine.rely_on(walk);
                 }
-                let was_compared = census.is_some();
-                census.into_iter().for_each(|census| engine.rely_on(&census.walk));
-                if is_backup {
-                    engine.receive_backups();
-                } else if receives_only {
+                let was_compared = walk.is_some();
+                drop(walk); // the run needs the memory
+                if receives_only {
                     engine.receive_only();
-                } else if sends_only {
-                    engine.send_only();
                 }
                 let status = |now| drop(status_sender.send_replace(now));
-                engine::run(&own, (engine, to_watcher, recorder), epoch, config, &inbox, &mut on_event, status)?;
-                if (own.is_link() || is_backup || was_compared) && config.expects_peer {
-                    at_rest::record(&own, engine, started, config.keep, config.copies);
+                engine::run(&own, (engine, to_watcher), epoch, config, &inbox, &mut on_event, status)?;
+                if was_compared && config.expects_peer {
+                    at_rest::record(&own, engine, config.keep, config.copies);
                 }
                 Ok(())
             });
@@ -212,18 +200,11 @@ impl Worker {
         all
     }
 
-    /// Waits until the backup has recorded the run of `once --send-only`. Returns `None` if the connection has ended before.
-    pub async fn end_run(&self, is_complete: bool) -> Option<Result<Gaps, String>> {
-        let (reply_to, answer) = oneshot::channel();
-        self.to_engine.send(Input::EndRun { is_complete, reply_to }).ok()?;
-        answer.await.ok()
-    }
-
     /// Like [`Self::stop`], but without a time limit, and fails unless the files are durable.
     pub(super) async fn close(self) -> Result<(), Error> {
         let _ = self.to_engine.send(Input::Stop); // fails only if the engine has already stopped
         let ended = self.end.await.map_err(|_| Error::Crashed(self.home.root.clone()))?;
-        ended.map_err(|error| handle_failure(&self.home, error))?;
+        ended.map_err(|error| self.home.log_error(error))?;
         self.claim.release();
         fill_reserve(&self.home);
         Ok(())
@@ -232,7 +213,7 @@ impl Worker {
     /// Waits until the engine thread exits unexpectedly, and returns the error.
     pub async fn failed(&mut self) -> Error {
         match (&mut self.end).await {
-            Ok(Err(error)) => handle_failure(&self.home, error),
+            Ok(Err(error)) => self.home.log_error(error),
             Ok(Ok(())) | Err(_) => Error::Crashed(self.home.root.clone()),
         }
     }
@@ -244,17 +225,9 @@ impl Worker {
                 self.claim.release();
                 fill_reserve(&self.home);
             }
-            Ok(Ok(Err(error))) => tracing::warn!("{}", (self.config.explain)(handle_failure(&self.home, error))),
+            Ok(Ok(Err(error))) => tracing::warn!("{}", (self.config.explain)(self.home.log_error(error))),
             Ok(Err(_)) | Err(_) => {} // the next start recovers
         }
-    }
-}
-
-/// Returns the error to report, and removes the state of a link whose log is damaged. The engine's thread must not remove it, because
-/// a handshake that runs meanwhile would find no trusted peer.
-fn handle_failure(home: &Home, error: LogError) -> Error {
-    match error {
-        error => home.log_error(error),
     }
 }
 

@@ -100,9 +100,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns the number of files whose deletion waits for the user's confirmation, or `None` if there are none.
     pub fn doubtful_deletes(&self) -> Option<usize> {
-        let is_held = |path: &&RelPath| {
-            self.shared.index.get(path).map_or_else(|| self.shared.is_leaving_file(path), |known| known.is_held)
-        };
+        let is_held = |path: &&RelPath| self.shared.index.get(path).is_some_and(|known| known.is_held);
         Some(self.shared.guard.held().iter().filter(is_held).count()).filter(|files| *files > 0)
     }
 }

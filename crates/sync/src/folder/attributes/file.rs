@@ -162,7 +162,7 @@ impl Attributes {
 }
 
 /// Returns the permissions that a source adds in its log. Without them, the backup's user could not read a copy of `/etc/shadow`.
-pub(in crate::folder) fn bits_to_read(status: &Status) -> u32 {
+fn bits_to_read(status: &Status) -> u32 {
     match status.kind {
         FileType::RegularFile => 0o400,
         FileType::Directory if is_root() => 0o500,

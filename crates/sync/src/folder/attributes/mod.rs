@@ -1,6 +1,5 @@
 //! What a file has beside its entry in the log: an owner, a group, special bits and extended attributes. On Linux, those include the ACLs.
 //!
-//! - `readings` remembers the attributes of a source's files, so that each is read once.
 //! - `apply` gives them to a restored file, and `existing` to a target directory that must not be opened. `handle` has their system calls.
 //! - `acl` and `nfs4` have the formats of the ACLs.
 
@@ -11,13 +10,10 @@ mod file;
 mod handle;
 mod id;
 mod nfs4;
-mod readings;
 
 pub use apply::Omitted;
 pub(crate) use apply::{NO_ID, Wanted};
-pub(super) use file::bits_to_read;
 pub(crate) use file::{Attributes, Blob};
 pub(super) use handle::Handle;
 pub(crate) use id::Id;
 pub use netbelt_os::folder::is_root;
-pub(crate) use readings::{FileKey, Readings};

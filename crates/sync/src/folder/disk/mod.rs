@@ -34,7 +34,6 @@ use flusher::Flusher;
 use spelling::Spelling;
 use trail::Trail;
 
-use super::attributes::Readings;
 use super::file_system::{
     FailedEntry, FileSystem, Kind, Listing, Stat, copy_with_buffer, is_absent, not_a_file, read_pieces,
 };
@@ -65,8 +64,6 @@ pub struct Disk {
     owner: Option<Owner>,
     /// True if that user owns only `.sync`, and not the directory around it.
     is_shared: bool,
-    /// Set for the engine of a backup's source.
-    readings: OnceLock<Mutex<Readings>>,
 }
 
 impl Disk {
@@ -109,7 +106,8 @@ impl Disk {
             if is_below("tmp") {
                 *path == RelPath::private("tmp/rules") || *path == RelPath::private("tmp/witness")
             } else {
-                is_directory || is_below("manifests") || path.parent() == RelPath::private("tmp").parent()
+                let is_metadata = ["manifests", "catalog", "catalog-copy"].into_iter().any(is_below);
+                is_directory || is_metadata || path.parent() == RelPath::private("tmp").parent()
             }
         };
         self.owner.filter(|_| !self.is_shared || path.is_private() && is_record())
@@ -131,7 +129,6 @@ impl Disk {
             lasting_id,
             owner: None,
             is_shared: false,
-            readings: OnceLock::new(),
         }
     }
 
@@ -285,13 +282,10 @@ impl FileSystem for Disk {
         }
         self.spelling.forget_names_in(directory);
         let opened = self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY)?;
-        if self.readings.get().is_some() {
-            self.on_open(directory, &opened, os::status(&opened)?);
-        }
         let (mut all, mut failed) = (Vec::<(Box<[u8]>, Stat)>::new(), Vec::new());
         os::for_each_entry(&opened, |name, kind| {
             match os::status_at(&opened, name) {
-                Ok(status) => all.push((name.to_bytes().into(), self.on_status(status))),
+                Ok(status) => all.push((name.to_bytes().into(), stat_of(status))),
                 Err(Errno::NOENT) => {} // the entry was removed during the listing
                 Err(error) => {
                     os::status_at(&opened, c".")?; // a directory that cannot be searched fails as a whole
@@ -319,7 +313,7 @@ impl FileSystem for Disk {
 
     fn stat(&self, path: &RelPath) -> io::Result<Stat> {
         let (directory, name) = self.open_parent(path)?;
-        Ok(self.on_status(os::status_at(directory, name)?))
+        Ok(stat_of(os::status_at(directory, name)?))
     }
 
     fn has_spelling(&self, path: &RelPath) -> io::Result<bool> {
@@ -342,7 +336,6 @@ impl FileSystem for Disk {
                 if status.kind != FileType::RegularFile {
                     return Err(not_a_file());
                 }
-                self.on_open(path, &file, status);
                 Ok(file)
             }
             // Use `stat` to tell two causes of these errors apart. If the path is a symbolic link or a socket, `stat` succeeds, so return
@@ -370,7 +363,7 @@ impl FileSystem for Disk {
     }
 
     fn stat_file(&self, file: &File) -> io::Result<Stat> {
-        Ok(self.stat_for_log(os::status(file)?))
+        Ok(stat_of(os::status(file)?))
     }
 
     fn read_at(&self, file: &File, mut buffer: &mut [u8], mut offset: u64) -> io::Result<usize> {

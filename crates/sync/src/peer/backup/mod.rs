@@ -15,12 +15,10 @@ pub(super) mod identity;
 pub mod kept;
 pub mod limits;
 pub mod link;
-pub mod omissions;
 pub mod origin;
 pub mod overview;
 mod privacy;
 pub(super) mod receiver;
-pub(super) mod recorder;
 pub(super) mod retrieval;
 pub mod runs;
 mod sources;
@@ -28,5 +26,4 @@ pub(super) mod timeline;
 pub(super) mod verification;
 pub mod wire;
 
-pub use recorder::Gaps;
 pub use retrieval::BEFORE_LAST_CHANGE;

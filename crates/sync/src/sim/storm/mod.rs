@@ -3,11 +3,11 @@
 //! After the faults end, all peers must have the same files and become idle. Data that a user saved may be missing only if a user overwrote
 //! or deleted it. No file may contain data that no user saved. At all times, no peer sends an ignored file, and "in sync" is true.
 
-mod backup;
 mod in_sync;
 mod nights;
 mod restarts;
 mod rules;
+mod sequels;
 mod user;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,7 +51,9 @@ const REBOOT: Kind = Kind::Own("reboot");
 const COPY: Kind = Kind::Own("copy");
 /// From then on, a flush of the whole file system does nothing.
 const SYNCFS: Kind = Kind::Own("syncfs");
-/// After the storm, a peer begins to send only.
+/// After the storm, all peers but the first become mirrors.
+const MIRRORS: Kind = Kind::Own("mirrors");
+/// After the storm, a folder is backed up for some nights.
 const BACKUP: Kind = Kind::Own("backup");
 /// After the storm, `once` sends a folder that changes meanwhile.
 const RUNS: Kind = Kind::Own("runs");
@@ -166,7 +168,7 @@ impl Experiment for Storm {
     const DONE: &'static str = "had the same files";
 
     fn faults() -> Vec<Kind> {
-        [&FAULTS[..], &HABITS, &RESTARTS, &[BACKUP, RUNS]].concat()
+        [&FAULTS[..], &HABITS, &RESTARTS, &[MIRRORS, BACKUP, RUNS]].concat()
     }
 
     fn draws(seed: u64, plan: &Plan) -> String {
@@ -178,8 +180,9 @@ impl Experiment for Storm {
         let mut storm = Self::draw(seed, plan);
         let most = plan.choice("steps").and_then(|steps| steps.parse().ok()).unwrap_or(u64::MAX);
         let began = storm.net.now;
-        catch_panic(|| storm.run_and_check(began + plan.faults_for, most, plan.has(BACKUP) && seed.is_multiple_of(3)))
+        catch_panic(|| storm.run_and_check(began + plan.faults_for, most, plan.has(MIRRORS) && seed.is_multiple_of(3)))
             .and_then(|recovery| storm.run_nights(seed, plan).map(|()| recovery))
+            .and_then(|recovery| storm.run_backups(seed, plan).map(|()| recovery))
             .map(|recovery| Report {
                 faults: storm.tally.clone(),
                 recovery,
@@ -254,7 +257,7 @@ impl Storm {
     }
 
     /// Runs actions until `end` or `max_actions` is reached, ends the faults, and checks the result. Returns the recovery time.
-    fn run_and_check(&mut self, end: Duration, max_actions: u64, has_backups: bool) -> Result<Duration, String> {
+    fn run_and_check(&mut self, end: Duration, max_actions: u64, has_mirrors: bool) -> Result<Duration, String> {
         if self.weights.iter().any(|(kind, weight)| *kind == MOUNT && *weight > 0) {
             let disk = self.net.peers[0].disk.editor();
             crate::folder::FileSystem::make_directory(&disk, &path(MOUNTED), 0o755).expect("the disk is empty");
@@ -285,8 +288,8 @@ impl Storm {
             ));
         }
         self.check()?;
-        if has_backups {
-            self.run_backups(actions.min(max_actions - actions))?;
+        if has_mirrors {
+            self.run_mirrors(actions.min(max_actions - actions))?;
         }
         Ok(recovery)
     }
@@ -647,7 +650,7 @@ impl Storm {
                 || at
                     .ancestors()
                     .chain([at.clone()])
-                    .any(|at| disk.changes_name(&at) && (self.net.is_one_way || is_directory(&at)))
+                    .any(|at| disk.changes_name(&at) && ((self.net.has_mirrors && number > 1) || is_directory(&at)))
         };
         for (number, path) in
             (1..).zip(&waiting).flat_map(|(number, paths)| paths.iter().map(move |path| (number, path)))

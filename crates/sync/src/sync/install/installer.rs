@@ -576,11 +576,8 @@ impl Installer {
     }
 }
 
-/// The copies in a backup get no attributes, because its directory is closed.
 fn inherit<F: FileSystem>(shared: &Shared<F>, path: &RelPath, temp: &RelPath) {
-    if !shared.mirror.as_ref().is_some_and(|mirror| mirror.is_backup) {
-        shared.disk.inherit(&path.parent().unwrap_or_default(), temp);
-    }
+    shared.disk.inherit(&path.parent().unwrap_or_default(), temp);
 }
 
 pub(super) fn path_of(step: &Step) -> &RelPath {

@@ -3,8 +3,6 @@
 /// What a [mirror](super::mirror) knows about its peers.
 #[derive(Default)]
 pub(in crate::sync) struct Mirror {
-    /// True for the target of `--send-only`, on which every local change is damage.
-    pub(in crate::sync) is_backup: bool,
     pub(super) has_met_idle_peer: bool,
     /// Set if local changes were dropped. A scan finds them again when the reach has grown beyond this one.
     pub(super) postponed_at: Option<Reach>,

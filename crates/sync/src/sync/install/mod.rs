@@ -116,7 +116,6 @@ impl<F: FileSystem> Engine<F> {
     /// Queues the paths that new events have changed, so that they are updated on the disk.
     pub(super) fn queue_tree_changes(&mut self) {
         for path in self.shared.history.take_changed() {
-            self.shared.wake_if_left(&path);
             // Most local changes need no step.
             let Shared { index, history, todo, guard, troubles, .. } = &self.shared;
             let is_pending =
@@ -181,12 +180,6 @@ impl<F: FileSystem> Engine<F> {
             Ok(StepOutcome::Deferred) => {
                 self.shared.check_soon(path.clone());
                 self.plan.incomplete.insert(path.clone());
-            }
-            // No scan reads an ignored path. It is gone, or has become the backup's own.
-            Ok(StepOutcome::NeedsScan(path)) if is_indexed_but_ignored(&self.shared, &path) => {
-                self.shared.index.remove(&path);
-                self.plan = Plan::default();
-                return false;
             }
             Ok(StepOutcome::NeedsScan(path)) => {
                 if let Ok(Some(stat)) = self.shared.disk.find(&path)
@@ -255,8 +248,7 @@ impl<F: FileSystem> Engine<F> {
                 && (!self.scanner.contains_unlisted(path) || gets_permissions(path))
                 && !self.scanner.is_below_unlisted(path)
                 && !self.shared.rules.is_paused(path)
-                // A source publishes its own permissions instead, which would fail again at once.
-                && (!self.shared.troubles.is_backing_off(path) || gets_permissions(path) && !self.shared.is_source)
+                && (!self.shared.troubles.is_backing_off(path) || gets_permissions(path))
         };
         // Writing a path also creates its missing parent directories. So postpone the path while one of these directories is blocked, for
         // example by a pending scan.
@@ -273,7 +265,7 @@ impl<F: FileSystem> Engine<F> {
             last.1 && is_free(path)
         };
         let mut paths: BTreeSet<_> = self.shared.todo.wanted().ready().iter().filter(can_change).cloned().collect();
-        if self.keep_own_files(&mut paths)? || self.shared.keep_reftables(&mut paths)? {
+        if self.shared.keep_reftables(&mut paths)? {
             self.plan = Plan::default();
             return Ok(true);
         }
@@ -431,20 +423,7 @@ fn must_skip<F: FileSystem>(shared: &mut Shared<F>, step: &Step) -> bool {
         Step::Remove { was, .. } => was,
     };
     let is_directory = entry.is_directory();
-    shared.guard.is_held(path_of(step))
-        || paths_of(step).any(|path| {
-            if shared.has_left_backup(path, is_directory) && shared.rules.is_ignored(path, is_directory) {
-                shared.rules.is_paused(path)
-            } else {
-                shared.is_excluded(path, is_directory)
-            }
-        })
-}
-
-/// Returns true for an entry that [`Shared::wake_if_left`] has indexed.
-fn is_indexed_but_ignored<F: FileSystem>(shared: &Shared<F>, path: &RelPath) -> bool {
-    let is_directory = shared.index.get(path).map(|known| known.on_disk.entry.is_directory());
-    is_directory.is_some_and(|it| shared.has_left_backup(path, it) && shared.rules.is_ignored(path, it))
+    shared.guard.is_held(path_of(step)) || paths_of(step).any(|path| shared.is_excluded(path, is_directory))
 }
 
 fn paths_of(step: &Step) -> impl Iterator<Item = &RelPath> {

@@ -23,8 +23,7 @@ pub(super) fn move_all<F: FileSystem>(shared: &mut Shared<F>, hashing: &[&RelPat
     let has_work = !moves.directories.is_empty();
     let waited = moves.since.map_or(Duration::ZERO, |since| shared.clock.now.since(since));
     for (from, to) in moves.directories {
-        if !shared.is_source
-            && is_undisturbed(shared, &from, &to)
+        if is_undisturbed(shared, &from, &to)
             && !hashing.iter().any(|path| path.is_below(&from))
             && let Some(paths) = new_paths(shared, &from, &to)
         {

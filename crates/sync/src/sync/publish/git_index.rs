@@ -53,7 +53,7 @@ impl<F: FileSystem> Engine<F> {
 
 impl<F: FileSystem> Shared<F> {
     pub(in crate::sync) const fn is_two_way(&self) -> bool {
-        self.mirror.is_none() && !self.is_source
+        self.mirror.is_none()
     }
 
     /// Call this for the paths of new events.

@@ -1,14 +1,12 @@
 //! Publishes local changes: appends them to the event log, flushes the log, and queues the events for the peers.
 //!
-//! - `permissions`, `attributes`, `modes`, `git_index` and `rule_merge` resolve the conflicts that need no user.
-//! - `source` makes a directory only send.
+//! `permissions`, `attributes`, `modes`, `git_index` and `rule_merge` resolve the conflicts that need no user.
 
 pub(super) mod attributes;
 pub(super) mod git_index;
 pub(super) mod modes;
 pub(super) mod permissions;
 pub(super) mod rule_merge;
-mod source;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -61,7 +59,6 @@ fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange
     assert!(!path.is_private(), "{path} is not the user's");
     let tree = shared.history.tree();
     let replaces = match shared.index.get(path).or(shared.index.dormant(path)) {
-        _ if shared.is_source => tree.heads(path), // its disk always wins
         // The index names the events on which the local file is based. Ignore any that are missing from the event log, which can happen if
         // the index was restored from a backup.
         Some(known) => {

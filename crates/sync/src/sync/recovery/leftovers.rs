@@ -82,5 +82,5 @@ pub(super) fn has_only_zeros<F: FileSystem>(shared: &Shared<F>, path: &RelPath, 
 /// lost the installation of a newer version. In that case, a deletion would remove the indexed version from its conflict copy.
 pub(in crate::sync) fn may_be_lost<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexEntry) -> bool {
     let is_outdated = || shared.history.tree().at(path).is_some_and(|node| !node.entry.is_alike(&known.on_disk.entry));
-    !shared.is_source && shared.recovery.doubts(path) && (known.is_unflushed || is_outdated())
+    shared.recovery.doubts(path) && (known.is_unflushed || is_outdated())
 }

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::folder::attributes::FileKey;
-use crate::folder::{FileSystem, IgnoreRules, Kind, Reason, Stat};
-use crate::merge::{RelPath, WallTime};
+use crate::folder::{FileSystem, IgnoreRules, Stat};
+use crate::merge::RelPath;
 use crate::sync::Engine;
 use crate::sync::index::Stamp;
 use crate::sync::pending::Goal;
@@ -21,36 +20,20 @@ pub(crate) struct Fingerprint {
 
 /// The fingerprints of a directory tree on the disk.
 #[derive(Clone, Default)]
-pub(crate) struct Walk {
+pub struct Walk {
     /// False if a part of the tree cannot be read.
     is_complete: bool,
     /// The entries of each directory.
     directories: BTreeMap<RelPath, Fingerprint>,
     rules: Fingerprint,
-    /// The ctime of each file.
-    pub(crate) ctimes: Vec<WallTime>,
-    /// The sum of [`FileKey::term`] for all entries but directories.
-    pub(crate) sum_of_files: u64,
-    pub(crate) subdirectories: Vec<RelPath>,
 }
 
 impl Walk {
-    /// Passes each ignored path to `on_ignored`.
-    pub(crate) fn of(
-        disk: &impl FileSystem,
-        pinned: &[String],
-        mut on_ignored: impl FnMut(&RelPath, Reason<'_>),
-    ) -> Self {
+    pub(crate) fn of(disk: &impl FileSystem, pinned: &[String]) -> Self {
         let mut sums = ByDirectory::default();
         let mut walk = Self::default();
-        let walked = IgnoreRules::walk(disk, Some(pinned), |path, found| match found {
-            Err(reason) => on_ignored(path, reason),
-            Ok(stat) => {
-                walk.ctimes.extend((stat.kind == Kind::File).then_some(stat.ctime));
-                match stat.kind {
-                    Kind::Directory => walk.subdirectories.push(path.clone()),
-                    _ => walk.sum_of_files = walk.sum_of_files.wrapping_add(FileKey::of(stat).term()),
-                }
+        let walked = IgnoreRules::walk(disk, Some(pinned), |path, found| {
+            if let Ok(stat) = found {
                 sums.around(path).add_stat(path, stat);
             }
         });
@@ -63,10 +46,6 @@ impl Walk {
     /// Returns the value to compare with [`Engine::fingerprint`].
     pub(crate) fn fingerprint(&self) -> Option<Fingerprint> {
         self.is_complete.then(|| self.directories.values().copied().fold(self.rules, Fingerprint::plus))
-    }
-
-    pub(crate) const fn hash_of_rules(&self) -> u32 {
-        self.rules.sum as u32
     }
 }
 

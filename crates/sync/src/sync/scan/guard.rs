@@ -32,8 +32,6 @@ pub(in crate::sync) struct Guard {
     allowance: usize,
     /// Total size of the files that peers have deleted without a pause of `WINDOW`, and the time of the last such deletion.
     deleted_bytes: (u64, Time),
-    /// The inodes of the files of a source that have replaced one of equal size, since the engine was idle.
-    copied: BTreeSet<u64>,
 }
 
 impl Guard {
@@ -86,18 +84,8 @@ impl Guard {
         self.deleted_bytes = (self.recently_deleted(now).saturating_add(bytes), now);
     }
 
-    pub(super) fn on_copied(&mut self, inode: u64) {
-        self.copied.insert(inode);
-    }
-
-    pub(in crate::sync) fn on_idle(&mut self) {
+    pub(in crate::sync) const fn on_idle(&mut self) {
         self.allowance = 0;
-        self.copied.clear();
-    }
-
-    /// Returns true if over a third of all `files` are `lost`, and most others are new copies, as after an interrupted `cp -r`.
-    pub(super) fn is_half_copied(&self, lost: usize, files: usize) -> bool {
-        lost >= MIN_MASS_DELETION && 3 * lost > files && 2 * self.copied.len() > files.saturating_sub(lost)
     }
 
     pub(super) fn recently_deleted(&self, now: Time) -> u64 {
@@ -113,15 +101,6 @@ impl Guard {
         let most = self.file_counts.iter().map(|(_, files)| *files).fold(files, usize::max);
         let fewer = most + lost.len() - files;
         if !lost.is_empty() && is_mass(fewer, most) || was_held { self.judge_mass(lost) } else { Verdict::Delete }
-    }
-
-    /// Decides whether the user must confirm that the `ignored` ones of a backup's `files` leave it. If so, holds them.
-    pub(in crate::sync) fn judge_ignored(&mut self, ignored: BTreeSet<RelPath>, files: usize) -> Verdict {
-        let verdict = if is_mass(ignored.len(), files) { self.judge_mass(&ignored) } else { Verdict::Delete };
-        if verdict == Verdict::Hold {
-            self.hold(ignored);
-        }
-        verdict
     }
 
     fn judge_mass(&mut self, lost: &BTreeSet<RelPath>) -> Verdict {

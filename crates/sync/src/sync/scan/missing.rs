@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::Path;
 use std::time::Duration;
 
 use super::renames::detect_rename;
@@ -27,7 +26,6 @@ impl<F: FileSystem> Scanner<F> {
     /// Checks a path that does not exist on the disk.
     pub(super) fn check_missing(&mut self, shared: &mut Shared<F>, path: &RelPath, check: Check) {
         self.unlisted.remove(path);
-        shared.note_unread(path, check);
         if shared.rules.has_level(path) {
             shared.rules.touch_level(path.clone());
         }
@@ -51,7 +49,7 @@ impl<F: FileSystem> Scanner<F> {
         // An indexed path is missing. Normally this is published as a deletion, but not in these two cases:
         // - An incomplete backup or a power failure may have lost the file. It is then downloaded again.
         // - Peers have already deleted the path, and have not kept the local version as a conflict copy.
-        let is_lost = shared.recovery.is_copy() && !shared.is_source || may_be_lost(shared, path, known);
+        let is_lost = shared.recovery.is_copy() || may_be_lost(shared, path, known);
         if is_lost || tree.at(path).is_none() && !shared.is_live_version(known) {
             // Peers receive no deletion for this path. The user may still have deleted paths below it, so check each of those separately.
             for below in shared.with_all_below(path).split_off(1) {
@@ -86,9 +84,6 @@ impl<F: FileSystem> Scanner<F> {
             && shared.todo.checks().values().any(|check| check.is_second && check.due <= now + DEBOUNCE)
         {
             return Ok(());
-        }
-        if shared.disk.is_source() && !shared.disk.real_path().is_some_and(Path::exists) {
-            return Err(io::Error::new(io::ErrorKind::NotFound, "the directory was removed"));
         }
         if shared.disk.find(&RelPath::private("events.jsonl"))?.is_none() {
             return Err(missing_sync_dir_error()); // removing the whole synchronised directory must not delete files on peers

@@ -1,9 +1,9 @@
-//! Recognises the files and directories that the user has renamed, or replaced with a copy.
+//! Recognises the files and directories that the user has renamed.
 
 use crate::sync::index::Stamp;
 use crate::sync::shared::Shared;
 
-use crate::folder::{FileSystem, Stat};
+use crate::folder::FileSystem;
 use crate::merge::{Entry, RelPath};
 use netbelt_protocols::mutant;
 
@@ -20,21 +20,9 @@ pub(super) fn detect_rename<F: FileSystem>(
         let before = known.stamp.filter(|before| before.equals_except_ctime(stamp))?;
         let Entry::File { content, size, .. } = known.on_disk.entry else { return None };
         let entry = Entry::File { content, size, mode: stamp.mode, mtime: stamp.mtime };
-        // A source on FAT or exFAT has no lasting id, which would show that a mount has reassigned its inodes.
-        let has_lasting_inode = || !shared.disk.is_source() || shared.disk.keeps_modes(&RelPath::root());
         let is_untouched = before.ctime == stamp.ctime || mutant!("sync_rename_hides_edit");
-        let is_certain = || is_untouched && !known.is_racy && has_lasting_inode();
-        matches!(shared.disk.find(from), Ok(None)).then(|| (from.clone(), entry, is_certain()))
-    })
-}
-
-/// Returns true if another file of equal size seems to have replaced the indexed one.
-pub(super) fn is_copy<F: FileSystem>(shared: &Shared<F>, path: &RelPath, stat: &Stat) -> bool {
-    let now = Stamp::of(stat);
-    shared.index.get(path).and_then(|known| known.stamp).is_some_and(|before| {
-        // A nightly `cp -al` changes the ctime of every file too.
-        let may_be_reused = || stat.links == 1 && before.ctime != now.ctime && !shared.disk.has_unique_inode(path);
-        before.size == now.size && (before.inode != now.inode || may_be_reused())
+        let is_certain = is_untouched && !known.is_racy;
+        matches!(shared.disk.find(from), Ok(None)).then(|| (from.clone(), entry, is_certain))
     })
 }
 

@@ -7,13 +7,12 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use rustix::io::Errno;
 
 use super::narrow::Narrow;
-use super::renames::{detect_rename, is_copy, old_directory, old_file};
+use super::renames::{detect_rename, old_directory, old_file};
 use crate::folder::{FailedEntry, FileHasher, FileSystem, Kind, Listing, Manifest, Stat, WHOLE, is_absent};
 use crate::merge::path_map::PathMap;
 use crate::merge::{ContentId, Entry, OnDisk, PRIVATE, RelPath};
@@ -38,8 +37,6 @@ const MAX_ONE_STEP_SIZE: u64 = 1 << 20;
 const BYTES_PER_STEP: usize = 4 << 20;
 /// Time for which the steps of a scan share what they know about the spelling of parent directories.
 const SPELLING_LIFE: Duration = Duration::from_millis(10);
-/// Beyond this number, a running backup names a new copy only with its next change of rules.
-const MAX_OMITTED_COPIES: usize = 1000;
 
 pub(in crate::sync) struct Hashing<F: FileSystem> {
     path: RelPath,
@@ -63,10 +60,6 @@ pub(in crate::sync) struct Scanner<F: FileSystem> {
     pub(in crate::sync) has_listed: bool,
     /// Directories that matched the index with all their descendants at the start. Until the next poll, a scan does not enter them.
     pub(in crate::sync) unchanged: BTreeSet<RelPath>,
-    /// The rules that have matched a path of a source, each with its file.
-    pub(in crate::sync) applied_rules: BTreeSet<(String, PathBuf)>,
-    /// The `.bak` and `.orig` files of a source that were ignored for their originals.
-    pub(in crate::sync) omitted_copies: BTreeSet<RelPath>,
     pub(in crate::sync) forget_names_at: Time,
     /// Set until a narrow search has listed all directories.
     pub(in crate::sync) narrow: Option<Narrow>,
@@ -74,7 +67,7 @@ pub(in crate::sync) struct Scanner<F: FileSystem> {
 
 impl<F: FileSystem> Default for Scanner<F> {
     fn default() -> Self {
-        let (unlisted, hashing, missing, unchanged, applied_rules) = Default::default();
+        let (unlisted, hashing, missing, unchanged) = Default::default();
         Self {
             unlisted,
             hashing,
@@ -82,8 +75,6 @@ impl<F: FileSystem> Default for Scanner<F> {
             missing_since: None,
             has_listed: false,
             unchanged,
-            applied_rules,
-            omitted_copies: BTreeSet::new(),
             forget_names_at: Time::ZERO,
             narrow: None,
         }
@@ -185,8 +176,8 @@ impl<F: FileSystem> Scanner<F> {
             }
         };
         let has_private = names.iter().any(|(name, _)| **name == *PRIVATE);
-        let hides_private = directory.is_root() || shared.disk.is_source();
-        if directory.is_root() && !has_private && !shared.disk.is_source() {
+        let hides_private = directory.is_root();
+        if directory.is_root() && !has_private {
             return Err(missing_sync_dir_error());
         }
         for path in
@@ -281,19 +272,7 @@ impl<F: FileSystem> Scanner<F> {
 
     /// Returns true if a rule excludes a path whose metadata cannot be read.
     fn skips_failed(&mut self, shared: &mut Shared<F>, path: &RelPath, is_directory: bool) -> bool {
-        self.note_rule(shared, path, is_directory);
         shared.rules.skips(path, is_directory) || shared.is_left_for_later(path, is_directory)
-    }
-
-    fn note_rule(&mut self, shared: &Shared<F>, path: &RelPath, is_directory: bool) {
-        if shared.is_source
-            && let Some(reason) = shared.rules.in_force().reason(path, is_directory)
-        {
-            self.applied_rules.insert((reason.rule.to_owned(), reason.file.to_owned()));
-            if reason.is_lasting_copy && self.omitted_copies.len() < MAX_OMITTED_COPIES {
-                self.omitted_copies.insert(path.clone());
-            }
-        }
     }
 
     /// Publishes a directory before its files. The directory may have replaced a file of the same name.
@@ -343,7 +322,6 @@ impl<F: FileSystem> Scanner<F> {
             shared.note_entry(path, stat, is_excluded); // it would list a new directory again
         }
         if is_excluded {
-            self.note_rule(shared, path, is_directory);
             // A rule can match only directories, or only files. If such an entry has replaced the other kind, that one is deleted.
             let is_replaced =
                 shared.index.get(path).is_some_and(|known| known.on_disk.entry.is_directory() != is_directory);
@@ -409,11 +387,7 @@ impl<F: FileSystem> Scanner<F> {
                 if !known.is_some_and(|known| known.on_disk.entry.is_directory()) {
                     shared.todo.list(path.clone());
                 }
-                // With the mode of an unreadable directory, the backup could not read the files that it has there.
-                let is_closed =
-                    shared.disk.is_source() && stamp.mode & 0o500 != 0o500 && shared.disk.list_each(path).is_err();
-                let mode = if is_closed { stamp.mode | 0o500 } else { stamp.mode };
-                self.classify(shared, path, Entry::Directory { mode }, stamp, None);
+                self.classify(shared, path, Entry::Directory { mode: stamp.mode }, stamp, None);
             }
             Kind::File => self.check_file(shared, path, stat, check)?,
         }
@@ -429,9 +403,6 @@ impl<F: FileSystem> Scanner<F> {
             || self.hashing.iter().any(|hashing| hashing.path == *path && hashing.stamp == stamp);
         if is_read && check.writer == Writer::Unknown {
             return Ok(());
-        }
-        if shared.disk.is_source() && is_copy(shared, path, stat) {
-            shared.guard.on_copied(stamp.inode);
         }
         let rename = detect_rename(shared, path, &stamp);
         let is_renamed = rename.is_some();

@@ -157,30 +157,3 @@ fn file_that_grows_during_its_read_is_published_once() {
     }
     assert_eq!(net.engine(0).history().events_of(&log).count(), 2);
 }
-
-#[test]
-fn backup_names_the_files_that_vanish_unread_or_unsent_but_not_moved_ones() {
-    let mut net = Net::with_files(2, &[("kept", "1"), ("sent", "2")], LONG);
-    (0..2).for_each(|peer| net.stop(peer, true));
-    (net.is_one_way, net.bytes_per_second) = (true, Some(BYTES_PER_SECOND as u64));
-    for (name, size) in [("first", 70_000), ("moving", 80_000), ("unsent", 90_000)] {
-        net.save_bytes(0, &path(name), &random(name, size)).unwrap();
-    }
-    start(&mut net);
-    net.run(Duration::from_secs(2));
-    // The scanner waits for the writers of these two.
-    for name in ["unread", "temporary"] {
-        net.save(0, name, name);
-        net.engine_mut(0).touch(path(name), false);
-    }
-    net.engine_mut(0).scan(RelPath::root());
-    assert!(net.run_until(LONG, |net| {
-        let checks = net.engine(0).shared.todo.checks();
-        ["unread", "temporary"].iter().all(|name| checks.get(&path(name)).is_some_and(|check| check.seen.is_some()))
-    }));
-    ["sent", "unsent", "unread"].iter().for_each(|name| net.remove(0, name));
-    net.rename(0, "moving", "moved");
-    net.rename(0, "temporary", "saved");
-    assert!(net.run_until(10 * LONG, has_ended));
-    assert_eq!([0, 1].map(|peer| net.engine_mut(peer).take_vanished()), [[path("unread")], [path("unsent")]]);
-}

@@ -30,15 +30,6 @@ impl<F: FileSystem> Engine<F> {
             return Ok(());
         }
         if self.is_held_back(&path) {
-            // If the download failed, a source would publish the deletion without its confirmation.
-            if let (true, Entry::File { content, size, .. }) = (self.shared.is_source, &entry)
-                && !self.shared.is_local(*content, *size)?
-                && self.shared.disk.find(&copy_of(*content))?.is_none()
-            {
-                let why = "only the backup has it: add --with BACKUP".to_owned();
-                self.shared.notices.push_back(Notice::NotRestored { path, why });
-                return Ok(());
-            }
             // The file was deleted locally, but the deletion still awaits confirmation. Cancel it, so that the peers never see it.
             self.shared.guard.release(&path);
             self.shared.fetch_again(path.clone());

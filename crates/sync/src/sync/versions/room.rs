@@ -112,9 +112,7 @@ impl<F: FileSystem> Engine<F> {
             !shared.troubles.has(path) && path.ancestors().any(|directory| shared.troubles.lacks_room(&directory))
         };
         shared.troubles.lacking_room().chain(shared.todo.wanted().iter().filter(follows)).map(move |path| {
-            let is_missing = (!shared.is_source || self.restorer.restores.contains_key(path))
-                && shared.todo.is_wanted(path)
-                && !self.installer.staged.contains_key(path);
+            let is_missing = shared.todo.is_wanted(path) && !self.installer.staged.contains_key(path);
             let new = shared.history.tree().at(path).filter(|_| is_missing).map_or(0, |node| size(&node.entry));
             Need {
                 new: in_blocks(shared.space.downloads.get(path).map_or(new, |bytes| new.min(*bytes))),

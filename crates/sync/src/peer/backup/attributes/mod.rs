@@ -3,7 +3,6 @@
 //! [`Description::of_tree`] makes the list for a restore, and `stored` reads the lists of 0.8.0's runs. Neighbours mostly have the same
 //! attributes, so a list names only the paths at which they change. It therefore does not show which paths it covers: those of its run.
 
-pub(in crate::peer) mod source;
 pub(in crate::peer) mod stored;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};

@@ -47,10 +47,10 @@ impl Partner {
         let query = Query::PeerAtRest { settings: settings.clone(), id: home.id().to_string() };
         messages::send(&mut ssh.input, &query).await?;
         let check = move || at_rest::check_two_way(&own, (settings.keep(), settings.copies()), &settings.rules, peer);
-        let (census, record) = messages::in_thread(check).await?;
+        let (walk, record) = messages::in_thread(check).await?;
         let digest: Option<[u8; 32]> = messages::receive_within(LONG_TIMEOUT, &mut ssh.output.0).await?;
         let Some(record) = record.filter(|record| Some(record.digest) == digest) else {
-            self.census = Some(census);
+            self.walk = Some(walk);
             return Ok(None);
         };
         messages::send(&mut ssh.input, &Query::PeerUnchanged).await?;

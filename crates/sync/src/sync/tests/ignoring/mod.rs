@@ -1,7 +1,5 @@
 //! An ignored file does not leave its machine until a user has removed the rule.
 
-mod leaving;
-
 use std::time::Duration;
 
 use super::{LONG, SHORT, files};
