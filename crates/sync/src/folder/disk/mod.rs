@@ -105,6 +105,8 @@ impl Disk {
             let is_below = |name| path.is_below(&RelPath::private(name));
             if is_below("tmp") {
                 *path == RelPath::private("tmp/rules") || *path == RelPath::private("tmp/witness")
+            } else if is_below("new") {
+                false // a backup renames these entries into its plain copy
             } else {
                 let is_metadata = ["manifests", "catalog", "catalog-copy"].into_iter().any(is_below);
                 is_directory || is_metadata || path.parent() == RelPath::private("tmp").parent()
