@@ -57,6 +57,11 @@ fn messages_of_a_backup_round_trip() {
 }
 
 #[test]
+fn caches_of_a_source_round_trip() {
+    replay("sync_cache", netbelt_sync::backup::fuzzing::check_cache);
+}
+
+#[test]
 fn beacons_are_recognised_only_if_genuine() {
     replay("beacon", discovery::beacon);
 }
