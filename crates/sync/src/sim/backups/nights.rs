@@ -47,6 +47,8 @@ pub(super) struct Nights {
     expirable: Expirable,
     /// True once the backup has a catalog. A real backup then has format 2.
     is_established: bool,
+    /// True if a path of the source has been unreadable. Such a directory may have been a mount point.
+    had_unreadable_path: bool,
     archive: Archive,
     head: Snapshot,
     /// The files that a user has put into the plain copy since the last success.
@@ -97,6 +99,7 @@ impl Nights {
             keep,
             expirable: if keep == UNLIMITED { Expirable::None } else { Expirable::Old },
             is_established: false,
+            had_unreadable_path: false,
             archive: Archive::default(),
             head: Snapshot::new(),
             foreign: Vec::new(),
@@ -171,8 +174,9 @@ impl Nights {
         if self.dice.one_in(10) {
             self.tell("the cache is lost".to_owned());
             let disk = self.source.editor();
-            remove_all(&disk, &private_directory()).expect(NO_FAULT);
-            disk.make_directory(&private_directory(), 0o700).expect(NO_FAULT);
+            for name in disk.names(&private_directory()).expect(NO_FAULT) {
+                remove_all(&disk, &RelPath::private(&String::from_utf8_lossy(&name))).expect(NO_FAULT);
+            }
             disk.settle();
             lock(&self.user).journal.set_stored(Snapshot::new());
         }
@@ -250,6 +254,7 @@ impl Nights {
         let error = self.dice.one_of([Errno::IO, Errno::ACCESS, Errno::NOTCONN]);
         self.tell(format!("{path} fails with {error:?} on the {side:?}"));
         disk.set_error(path, Some(error));
+        self.had_unreadable_path |= side == Side::Source;
     }
 
     fn reader(&self) -> Result<Reader<SimDisk>, String> {
@@ -318,6 +323,10 @@ impl Nights {
         }
         let is_success = result.as_ref().is_ok_and(|outcome| outcome.report.as_ref().is_some_and(|it| it.is_complete));
         let can_store_all = !self.folds_case || lock(&self.user).collision().is_none();
+        if is_faultless && can_store_all && result.as_ref().is_ok_and(|outcome| self.remove_doubtful(outcome)) {
+            lock(&self.user).journal.set_stored(Snapshot::new());
+            return Ok(());
+        }
         if is_faultless && (result.is_err() || (!is_success && events.actions == 0 && can_store_all)) {
             return Err(format!("liveness: a run without a fault fails: {ending}"));
         }
@@ -334,11 +343,24 @@ impl Nights {
         Ok(())
     }
 
+    /// Returns true if a run has skipped only a directory whose disk may be unmounted. The user removes it, as the message advises.
+    fn remove_doubtful(&self, outcome: &Outcome) -> bool {
+        let mut user = lock(&self.user);
+        let is_directory = |path| user.files.get(path).is_some_and(|item| item.data == Data::Directory);
+        let [(path, _)] = &outcome.skipped[..] else { return false };
+        if !self.had_unreadable_path || path.is_root() || !is_directory(path) {
+            return false;
+        }
+        user.remove_directory(path);
+        true
+    }
+
     /// Also cuts the power of some disks, even after a success.
     fn end_faults(&mut self) {
         self.source.heal();
         self.target.heal();
-        if self.dice.one_in(2) {
+        // A power failure can bring garbage back until the next run that expires something.
+        if self.dice.one_in(2) && self.expirable != Expirable::All {
             self.tell("the target loses power".to_owned());
             self.target.cut_power(&mut self.dice.0);
         }

@@ -1,4 +1,4 @@
-//! What a run must have of the user's files. This is the table "Runs" of `docs/design/sync.md`.
+//! What a run must have of the user's files. This is the table "What a run promises" of `docs/design/backup.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

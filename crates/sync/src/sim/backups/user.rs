@@ -50,6 +50,11 @@ impl User {
         self.conclude(done);
     }
 
+    pub(super) fn remove_directory(&mut self, at: &RelPath) {
+        let done = self.remove(at);
+        self.conclude(done);
+    }
+
     /// Renames each entry whose name differs from another only in case.
     pub(super) fn end_collisions(&mut self) {
         while let Some(at) = self.collision() {
