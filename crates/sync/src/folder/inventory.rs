@@ -50,10 +50,6 @@ impl Inventory {
         Ok(inventory)
     }
 
-    pub(crate) fn paths_since(&self, since: WallTime) -> impl Iterator<Item = RelPath> {
-        self.items.iter().filter(move |item| item.since >= since).map(|item| item_path(item.kind, item.content))
-    }
-
     /// Resets the age of the items from these times, and keeps their order. Skips those of other users.
     pub(crate) fn renew(mut self, disk: &impl FileSystem, times: &Range<WallTime>) -> io::Result<()> {
         self.items.retain(|item| times.contains(&item.since));
@@ -62,11 +58,6 @@ impl Inventory {
             Err(error) if is_absent(&error) || error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
             refreshed => refreshed,
         })
-    }
-
-    pub(crate) fn without(mut self, items: &BTreeSet<Item>) -> Self {
-        self.items.retain(|item| !items.contains(item));
-        self
     }
 
     /// Lists the next directory. Returns false if no directory is left.

@@ -39,9 +39,6 @@ pub(super) struct PathState {
     pub(super) was_current: bool,
     /// The last events, each with the hash of its author and its sequence number.
     pub(super) heads: Vec<(u64, u64)>,
-    /// Known only for a path on this machine.
-    #[serde(skip)]
-    pub(super) ctime: Option<WallTime>,
 }
 
 impl PathState {
@@ -154,17 +151,10 @@ impl Surveyor {
                 on_disk: on_disk.map(Version),
                 was_current: before == logged,
                 heads: heads.iter().filter_map(position).collect(),
-                ctime: stat.map(|stat| stat.ctime),
             };
             survey.paths.insert(path, state);
         }
         Ok(survey)
-    }
-
-    pub(super) fn logged_but_ignored(&self) -> Vec<RelPath> {
-        let ignored =
-            self.history.tree().iter().filter(|(path, node)| self.rules.is_ignored(path, node.entry.is_directory()));
-        ignored.map(|(path, _)| path.clone()).collect()
     }
 
     /// Returns [`UNREAD`] if the file cannot be read.

@@ -1,32 +1,17 @@
 //! Reads and sets the [`Attributes`] of a path, and makes hard links.
 
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::io;
 
 use netbelt_os::folder::{self as os, Status};
 use rustix::fs::{self, AtFlags, FileType, OFlags};
 
-use super::{Disk, stat_of};
+use super::Disk;
+use crate::folder::FileSystem;
 use crate::folder::attributes::{Attributes, Omitted, Wanted};
-use crate::folder::{FileSystem, Stat};
 use crate::merge::RelPath;
 
-const TO_READ: OFlags = OFlags::RDONLY.union(OFlags::NONBLOCK).union(OFlags::NOCTTY);
-
 impl Disk {
-    /// A symbolic link has only an owner and a group.
-    pub(crate) fn attributes(&self, path: &RelPath, is_symlink: bool) -> io::Result<(Stat, Attributes)> {
-        if is_symlink {
-            let (directory, name) = self.open_parent(path)?;
-            let status = os::status_at(directory, name)?;
-            return Ok((stat_of(status), Attributes::of_status(&status)));
-        }
-        let file = File::from(self.open_at(path, TO_READ)?);
-        let status = os::status(&file)?;
-        Ok((stat_of(status), Attributes::of_file(&file, &status)?))
-    }
-
     pub(crate) fn narrow_directory(&self, path: &RelPath, mode: u32, wanted: &Wanted) -> io::Result<BTreeSet<Omitted>> {
         wanted.narrow(&self.open_at(path, OFlags::RDONLY | OFlags::DIRECTORY)?.into(), mode)
     }

@@ -1,7 +1,5 @@
 //! What can follow a storm: a second one with mirrors, [nights](super::nights) of `once`, or those of a [backup](backups).
 
-use std::time::Duration;
-
 use serde_json::json;
 
 use super::nights::Nights;
@@ -16,12 +14,7 @@ impl Storm {
         self.tally.count(MIRRORS);
         self.weights.retain(|(kind, _)| FAULTS.contains(kind));
         self.backups.fill_with(|| None); // they would bring ignore rules back
-        // The mirrors begin with events that the first peer lacks.
-        let peers = 0..self.net.peers.len();
-        peers.clone().for_each(|peer| self.net.cut(0, peer));
-        peers.clone().cycle().take(8).for_each(|peer| self.edit(peer));
-        self.net.run(Duration::from_secs(2));
-        peers.clone().for_each(|peer| self.net.stop(peer, true));
+        (0..self.net.peers.len()).for_each(|peer| self.net.stop(peer, true));
         self.collect_notices_and_saves();
         self.net.has_mirrors = true;
         self.end_faults();

@@ -138,7 +138,7 @@ impl Installer {
                 let temp = match entry {
                     Entry::File { .. } => {
                         let temp = self.staged[path].temp.clone();
-                        inherit(shared, path, &temp);
+                        shared.disk.inherit(&path.parent().unwrap_or_default(), &temp);
                         if let Some(Entry::File { .. }) = instead_of {
                             shared.disk.copy_unsynchronised(path, &temp);
                         }
@@ -155,7 +155,7 @@ impl Installer {
                     Entry::Directory { mode } => {
                         let temp = shared.new_temp();
                         shared.disk.make_directory(&temp, *mode)?;
-                        inherit(shared, path, &temp);
+                        shared.disk.inherit(&path.parent().unwrap_or_default(), &temp);
                         temp
                     }
                     Entry::Symlink { target } => {
@@ -574,10 +574,6 @@ impl Installer {
         }
         shared.disk.write_into(&parent, || act(&shared.disk))
     }
-}
-
-fn inherit<F: FileSystem>(shared: &Shared<F>, path: &RelPath, temp: &RelPath) {
-    shared.disk.inherit(&path.parent().unwrap_or_default(), temp);
 }
 
 pub(super) fn path_of(step: &Step) -> &RelPath {

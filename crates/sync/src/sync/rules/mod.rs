@@ -134,11 +134,6 @@ impl Rules {
         is_ignored
     }
 
-    /// Returns true if `path` is ignored, and neither time nor the end of a pause can change that.
-    pub(super) fn is_ignored_for_good(&self, path: &RelPath, is_directory: bool) -> bool {
-        self.is_ignored(path, is_directory) && !self.is_only_delayed(path, is_directory) && !self.is_paused(path)
-    }
-
     /// Returns true if a lingering rule may be the only one that ignores `path`.
     fn is_only_delayed(&self, path: &RelPath, is_directory: bool) -> bool {
         let lingers = |(level, removed): (&RelPath, &Vec<Removed>)| {

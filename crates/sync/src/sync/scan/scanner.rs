@@ -175,9 +175,7 @@ impl<F: FileSystem> Scanner<F> {
                 return Ok(());
             }
         };
-        let has_private = names.iter().any(|(name, _)| **name == *PRIVATE);
-        let hides_private = directory.is_root();
-        if directory.is_root() && !has_private {
+        if directory.is_root() && !names.iter().any(|(name, _)| **name == *PRIVATE) {
             return Err(missing_sync_dir_error());
         }
         for path in
@@ -190,7 +188,7 @@ impl<F: FileSystem> Scanner<F> {
         }
         if directory.is_root() {
             shared.rules.touch_top();
-        } else if shared.rules.has_level(directory) || has_private && hides_private {
+        } else if shared.rules.has_level(directory) {
             shared.rules.touch_level(directory.clone());
         }
         shared.refresh_rules();
@@ -211,7 +209,7 @@ impl<F: FileSystem> Scanner<F> {
             shared.todo.set_check(old, Check { is_second, ..check });
         }
         let (mut listed, mut bad) = (PathMap::default(), None);
-        for (name, stat) in names.iter().filter(|(name, _)| !hides_private || **name != *PRIVATE) {
+        for (name, stat) in names.iter().filter(|(name, _)| !directory.is_root() || **name != *PRIVATE) {
             match directory.join(name) {
                 Ok(path) => {
                     listed.get_or_insert_with(path.clone(), || ());

@@ -3,7 +3,8 @@
 use super::LONG;
 use crate::merge::{Entry, RelPath};
 use crate::sim::net::{Net, path};
-use crate::sync::{Held, RunState, read_log};
+use crate::sync::versions::run::Held;
+use crate::sync::{RunState, read_log};
 
 #[test]
 fn run_has_no_held_version_that_its_log_records_as_deleted() {

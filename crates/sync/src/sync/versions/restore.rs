@@ -6,7 +6,7 @@
 use std::io;
 
 use super::restorer::Restore;
-use crate::folder::{FileSystem, Manifest, Stat, copy_of};
+use crate::folder::{FileSystem, Manifest, Stat};
 use crate::merge::{Change, ContentId, Entry, EventId, Recall, RelPath};
 use crate::sync::rules::Editor;
 use crate::sync::{Engine, Notice};

@@ -14,8 +14,8 @@ use crate::peer::add_rules::pinned;
 use crate::peer::backup::kept;
 use crate::peer::backup::runs::{self, Run};
 use crate::peer::device_names::format_time;
-use crate::peer::error::{Error, cannot};
-use crate::peer::home::{self, Home};
+use crate::peer::error::Error;
+use crate::peer::home::Home;
 use crate::sync::expired_until;
 
 fn file(home: &Home, id: ListId) -> PathBuf {
@@ -25,22 +25,6 @@ fn file(home: &Home, id: ListId) -> PathBuf {
 fn read(home: &Home, id: ListId) -> io::Result<Vec<u8>> {
     let bytes = fs::read(file(home, id))?;
     if ListId::of(&bytes) == id { Ok(bytes) } else { Err(io::Error::other("it is damaged")) }
-}
-
-pub(in crate::peer) fn is_intact(home: &Home, id: ListId) -> bool {
-    read(home, id).is_ok()
-}
-
-/// Makes the list `id` durable. `received` has its bytes, unless the source has sent them before.
-pub(in crate::peer) fn store(home: &Home, id: ListId, received: &[u8]) -> Result<(), Error> {
-    match read(home, id) {
-        Ok(_) => Ok(()),
-        Err(_) if ListId::of(received) == id => {
-            remove_expired(home, WallTime(i64::MAX))?;
-            home::write(&file(home, id), received)
-        }
-        Err(error) => Err(cannot("read", &file(home, id))(error)),
-    }
 }
 
 /// Returns the runs whose lists may still be needed. All versions that only earlier runs have are gone. No run after `until` counts as
