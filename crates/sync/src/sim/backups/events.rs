@@ -9,6 +9,7 @@ use super::dice::Dice;
 use super::user::User;
 use crate::backup::tasks::lock;
 use crate::folder::BackupDisk;
+use crate::merge::RelPath;
 use crate::sim::disk::SimDisk;
 
 /// A run with more disk calls is taken for a livelock.
@@ -39,6 +40,8 @@ pub(super) struct Schedule {
     /// The calls of the source before which the user works.
     pub(super) actions: Vec<usize>,
     pub(super) strike: Option<(Side, usize, Strike)>,
+    /// True if the calls until the strike count from the next record, so that it hits the expiry.
+    pub(super) waits_for_record: bool,
     /// The time of a disk call.
     pub(super) call_time: Duration,
 }
@@ -50,6 +53,8 @@ pub(super) struct Events {
     target: SimDisk,
     user: Arc<Mutex<User>>,
     dice: Dice,
+    /// The size of the records at the start.
+    records_bytes: u64,
     pub(super) source_calls: usize,
     pub(super) target_calls: usize,
     pub(super) actions: usize,
@@ -72,6 +77,7 @@ impl Events {
             target: target.editor(),
             user: Arc::clone(user),
             dice,
+            records_bytes: records_bytes(target),
             source_calls: 0,
             target_calls: 0,
             actions: 0,
@@ -105,6 +111,16 @@ impl Events {
                 self.actions += 1;
             }
         }
+        if self.schedule.waits_for_record {
+            if side == Side::Target && records_bytes(&self.target) != self.records_bytes {
+                self.schedule.waits_for_record = false;
+                if let Some((_, due, _)) = &mut self.schedule.strike {
+                    *due += call;
+                }
+            } else {
+                return Ok(());
+            }
+        }
         let Some((_, _, strike)) = self.schedule.strike.take_if(|(at, due, _)| *at == side && *due == call) else {
             return Ok(());
         };
@@ -120,6 +136,10 @@ impl Events {
         }
         Ok(())
     }
+}
+
+fn records_bytes(target: &SimDisk) -> u64 {
+    target.editor().status(&RelPath::private("catalog/runs.jsonl")).map_or(0, |status| status.size)
 }
 
 /// Removes the hooks when it is dropped, also after a panic. They hold their disks, which would otherwise never be freed.

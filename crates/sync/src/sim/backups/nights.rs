@@ -25,7 +25,8 @@ use crate::sim::disk::{Numbering, Quirks, SimDisk};
 use crate::sync::Keep;
 
 const NIGHTS: usize = 8;
-const START: WallTime = WallTime(1_800_000_000_000_000_000);
+/// 30 December 2026, so that one of the first runs is the last of its year.
+const START: WallTime = WallTime(1_798_632_000_000_000_000);
 const DAY: Duration = Duration::from_hours(24);
 const UNLIMITED: Keep = Keep { age: Duration::from_hours(24 * 1000), bytes: u64::MAX };
 /// The numbers of changes during a run.
@@ -44,6 +45,7 @@ pub(super) struct Nights {
     folds_case: bool,
     user: Arc<Mutex<User>>,
     keep: Keep,
+    periods: Periods,
     expirable: Expirable,
     /// True once the backup has a catalog. A real backup then has format 2.
     is_established: bool,
@@ -92,6 +94,7 @@ impl Nights {
         ]);
         Self {
             user: Arc::new(Mutex::new(User::new(source.editor(), dice.fork()))),
+            periods: Periods { years: dice.one_of([0, 2]), ..Periods::default() },
             dice,
             source,
             target,
@@ -166,11 +169,12 @@ impl Nights {
     }
 
     fn day(&mut self) {
-        let time = self.dice.one_of([Duration::ZERO, Duration::from_secs(10), DAY, DAY]);
+        let time = self.dice.one_of([Duration::ZERO, Duration::from_secs(10), DAY, 2 * DAY]);
         self.pass(time);
         for _ in 0..self.dice.below(10) {
             lock(&self.user).work();
         }
+        lock(&self.user).update_database();
         if self.dice.one_in(10) {
             self.tell("the cache is lost".to_owned());
             let disk = self.source.editor();
@@ -240,10 +244,13 @@ impl Nights {
             }
             _ => None,
         };
-        let (side, calls) =
-            if self.dice.one_in(5) { (Side::Source, self.source_calls) } else { (Side::Target, self.target_calls) };
+        let (side, calls, waits_for_record) = match self.dice.below(5) {
+            0 => (Side::Source, self.source_calls, false),
+            1 => (Side::Target, 250, true),
+            _ => (Side::Target, self.target_calls, false),
+        };
         let strike = strike.map(|strike| (side, self.dice.below(calls), strike));
-        Schedule { actions, strike, call_time: self.dice.one_of(CALL_TIMES) }
+        Schedule { actions, strike, waits_for_record, call_time: self.dice.one_of(CALL_TIMES) }
     }
 
     fn break_path(&mut self) {
@@ -285,7 +292,7 @@ impl Nights {
         if matches!(schedule.strike, Some((Side::Target, _, Strike::Fill(_)))) && self.expirable == Expirable::None {
             self.expirable = Expirable::Old;
         }
-        let retention = Retention { keep: self.keep, periods: Periods::default() };
+        let retention = Retention { keep: self.keep, periods: self.periods };
         let terms = Terms { retention, verifies: self.dice.one_in(2), rules: Vec::new(), forget: Vec::new() };
         let (result, events) =
             Events::during(&self.source, &self.target, &self.user, schedule, self.dice.fork(), || {
@@ -422,6 +429,7 @@ impl Nights {
     /// Checks that nothing stays in the store for ever.
     fn empty_store(&mut self) -> Result<(), String> {
         self.keep.age = Duration::ZERO;
+        self.periods = Periods::default();
         self.expirable = Expirable::All;
         self.pass(DAY);
         self.night(Schedule::default())?;

@@ -13,6 +13,7 @@ use crate::sim::disk::SimDisk;
 use crate::sim::net::path;
 
 const SIZES: [usize; 12] = [0, 50, 50, 50, 50, 50, 50, 5000, 5000, WHOLE as usize, WHOLE as usize + 1, 300_000];
+const DATABASE_BYTES: usize = 300_000;
 /// The name of a file while it is saved. A run never sees it.
 const SAVING: &[u8] = b"saving";
 
@@ -48,6 +49,21 @@ impl User {
         let at = self.new_path();
         let done = self.create(&at);
         self.conclude(done);
+    }
+
+    /// Mostly changes a small part of one large file, so that its old versions depend on their successors.
+    pub(super) fn update_database(&mut self) {
+        let at = path("database");
+        let mut bytes = self.disk.contents(&at);
+        if bytes.len() < DATABASE_BYTES || self.dice.one_in(4) {
+            bytes = self.dice.bytes(DATABASE_BYTES);
+        }
+        let offset = self.dice.below(bytes.len());
+        bytes[offset] ^= 1;
+        if self.files.get(&at).is_none_or(|item| item.digest().is_some()) && !self.dice.one_in(3) {
+            let done = self.save(&at, &bytes).map(|()| format!("saves {at} with a change at {offset}"));
+            self.conclude(done);
+        }
     }
 
     pub(super) fn remove_directory(&mut self, at: &RelPath) {
