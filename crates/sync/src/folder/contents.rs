@@ -158,18 +158,6 @@ impl<'a, F: FileSystem> Contents<'a, F> {
         Ok(true)
     }
 
-    /// Returns the whole content of a file, or `None` if the content is missing or has more than `most` bytes.
-    pub fn read_up_to(&self, most: u64, entry: &Entry) -> io::Result<Option<Vec<u8>>> {
-        let Entry::File { content, size, .. } = *entry else { return Ok(None) };
-        let mut bytes = Vec::new();
-        let is_here = size <= most
-            && self.copy(content, size, |piece| {
-                bytes.extend_from_slice(piece);
-                Ok(())
-            })?;
-        Ok(is_here.then_some(bytes))
-    }
-
     /// A power failure can destroy the list of a whole file, which the file itself then provides.
     fn manifest(&self, content: ContentId) -> io::Result<Option<Manifest>> {
         let from_file = |path: RelPath| {
