@@ -205,6 +205,17 @@ fn forget_reaches_each_backup_with_its_next_run() {
 }
 
 #[test]
+fn forget_waits_for_a_held_deletion() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/keys; for n in $(seq 12); do echo secret$n >docs/keys/$n; done");
+    site.back_up("");
+    site.run("forget docs keys").expect(0);
+    site.run("once docs --with b --send-only").expect(1).expect_stderr(&["--yes-delete 12"]);
+    site.back_up("--yes-delete 12");
+    assert_eq!(site.shell("grep -rl secret b || :"), "");
+}
+
+#[test]
 fn stale_state_does_not_hide_a_mass_deletion() {
     let site = Site::new();
     site.shell("mkdir docs; echo 0 >docs/a");

@@ -3,6 +3,7 @@
 //! It is a `.sync` like any other, so a backup of the home directory leaves it out. It is only a cache: if it is lost, the next run reads
 //! all files of the source.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder};
 use std::io;
@@ -143,12 +144,18 @@ impl Link {
         Ok([stored_forgets(&self.home)?, pending_forgets(&self.home)].concat())
     }
 
-    /// Notes that the backup has recorded a run which has erased the `forgotten` paths.
-    pub(in crate::peer) fn end_run(&self, forgotten: &[RelPath], has_read_all_directories: bool) -> Result<(), Error> {
-        if !forgotten.is_empty() {
-            let mut paths = stored_forgets(&self.home)?;
-            paths.retain(|path| !forgotten.contains(path));
-            store_forgets(&self.home, &paths)?;
+    /// Notes that the backup has recorded a run. Of the paths that it was `asked` to forget, it has `erased` some.
+    pub(in crate::peer) fn end_run(
+        &self,
+        asked: &[RelPath],
+        erased: &[RelPath],
+        has_read_all_directories: bool,
+    ) -> Result<(), Error> {
+        if !asked.is_empty() {
+            let mut paths = BTreeSet::from_iter(stored_forgets(&self.home)?);
+            paths.extend(asked.iter().cloned());
+            paths.retain(|path| !erased.contains(path));
+            store_forgets(&self.home, &Vec::from_iter(paths))?;
         }
         if self.home.file("events.jsonl").exists() {
             self.remove_log()?;

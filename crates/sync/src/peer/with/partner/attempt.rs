@@ -306,7 +306,13 @@ impl Attempt {
         let run = Run::of_report(report, outcome.files, State::Sent(wall_time()));
         // The backup has sent the warnings of the omissions.
         Ledger::read(&link.home)?.append(&link.home, run)?;
-        link.end_run(&self.forgotten, outcome.has_read_all_directories)
+        // The backup erases no content that its head still has, so such a request must wait for a later run.
+        let may_be_in_head = |path: &RelPath| {
+            let is_related = |other: &RelPath| other == path || other.is_below(path) || path.is_below(other);
+            outcome.removals.unconfirmed().is_some() || outcome.skipped.iter().any(|(other, _)| is_related(other))
+        };
+        let erased: Vec<_> = self.forgotten.iter().filter(|path| !may_be_in_head(path)).cloned().collect();
+        link.end_run(&self.forgotten, &erased, outcome.has_read_all_directories)
     }
 }
 
