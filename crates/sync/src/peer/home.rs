@@ -362,19 +362,6 @@ impl Home {
         Ok(())
     }
 
-    /// Makes the directory a backup of `source`, or ends that state. A running process would not follow, so this needs the lock.
-    pub fn set_source(&self, source: Option<String>) -> Result<(), Error> {
-        let before = read_folder(&self.base)?;
-        if before.source == source {
-            return Ok(());
-        }
-        let _lock = lock(&self.base)?;
-        if self.stores_trees()? {
-            return Err(Error::Backup(self.root.clone()));
-        }
-        write_folder(&self.base, &Folder { receive_only: source.is_some(), source, ..before })
-    }
-
     /// Returns the limits of the last `run` or `once` in this directory.
     pub(super) fn own_limits(&self) -> Result<Option<Keep>, Error> {
         Ok(read_folder(&self.base)?.limits.map(|(age, bytes)| Keep { age, bytes }))
