@@ -69,13 +69,21 @@ pub(crate) struct Target<D> {
     forget: Vec<RelPath>,
     /// What the last survey has left for `begin`.
     findings: Mutex<Option<Findings>>,
+    /// The paths of the head that `begin` could neither check nor repair. No change of the source helps there.
+    unrepaired: Mutex<Vec<Refusal>>,
 }
 
 impl<D: BackupDisk> Target<D> {
     pub(crate) fn open(disk: D, terms: Terms) -> io::Result<Self> {
         let Terms { retention, verifies, rules, forget } = terms;
         let books = Books::read(&disk)?;
-        Ok(Self { shared: Shared::new(disk, books, retention, verifies), rules, forget, findings: Mutex::default() })
+        Ok(Self {
+            shared: Shared::new(disk, books, retention, verifies),
+            rules,
+            forget,
+            findings: Mutex::default(),
+            unrepaired: Mutex::default(),
+        })
     }
 }
 
@@ -113,6 +121,7 @@ impl<D: BackupDisk> Destination for Target<D> {
         let findings = lock(&self.findings).take();
         let findings = findings.map_or_else(|| survey::survey(disk, &state.books), Ok)?;
         state.blocked = repair::repair(disk, &mut state.books, findings, &self.rules, &mut lock(&self.shared.notes))?;
+        lock(&self.unrepaired).clone_from(&lock(&self.shared.notes).refusals);
         state.hopeless_bytes = None;
         state.books.head.running = Some(start.clone());
         state.books.write_head(disk)?;
@@ -153,7 +162,15 @@ impl<D: BackupDisk> Destination for Target<D> {
     }
 
     fn commit(&self) -> io::Result<Vec<Refusal>> {
-        self.shared.between_batches(&mut self.shared.write(), |_, _, notes| Ok(std::mem::take(&mut notes.refusals)))
+        let mut refusals = self
+            .shared
+            .between_batches(&mut self.shared.write(), |_, _, notes| Ok(std::mem::take(&mut notes.refusals)))?;
+        // The source retries after its deletions, and takes a refusal that is not repeated for a success.
+        let unrepaired = lock(&self.unrepaired);
+        if !refusals.starts_with(&unrepaired) {
+            refusals.extend_from_slice(&unrepaired);
+        }
+        Ok(refusals)
     }
 
     fn finish(&self, report: &Report) -> io::Result<Vec<String>> {

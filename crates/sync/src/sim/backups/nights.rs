@@ -440,3 +440,30 @@ impl Nights {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sim::net::path;
+
+    #[test]
+    fn run_with_deletions_fails_if_its_plain_copy_is_unreadable() {
+        let mut nights = Nights::new(0);
+        let disk = nights.source.editor();
+        disk.make_directory(&path("dir"), 0o755).unwrap();
+        for name in ["dir/file", "deleted"] {
+            disk.write_at(&disk.create(&path(name)).unwrap(), name.as_bytes(), 0).unwrap();
+        }
+        let retention = Retention { keep: UNLIMITED, periods: Periods::default() };
+        let target = nights.target.editor();
+        let mut skipped = || {
+            let terms = Terms { retention, verifies: false, rules: Vec::new(), forget: Vec::new() };
+            let outcome = Nights::back_up(&nights.source, &nights.target, terms, &mut nights.is_established).unwrap();
+            Vec::from_iter(outcome.skipped.into_iter().map(|(path, _)| path))
+        };
+        assert_eq!(skipped(), []);
+        disk.remove_file(&path("deleted")).unwrap();
+        target.set_error(path("dir"), Some(Errno::IO));
+        assert_eq!(skipped(), [path("dir")]);
+    }
+}
