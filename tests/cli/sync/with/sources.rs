@@ -216,6 +216,45 @@ fn forget_waits_for_a_held_deletion() {
 }
 
 #[test]
+fn link_in_place_of_the_only_directory_is_a_mass_deletion() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/photos; for n in $(seq 12); do echo $n >docs/photos/$n; done");
+    site.back_up("");
+    site.shell("mv docs/photos big; ln -s ../big docs/photos");
+    site.run("once docs --with b --send-only").expect(1).expect_stderr(&["--yes-delete 12"]);
+    assert_eq!(site.shell("test ! -L b/photos && ls b/photos | wc -l"), "12");
+    site.back_up("--yes-delete 12");
+    assert_eq!(site.shell("readlink b/photos"), "../big");
+}
+
+#[test]
+fn damaged_cache_does_not_hide_a_mass_deletion() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/d docs/e; cd docs; echo 0 | tee a e/a; for n in $(seq 12); do echo $n >d/$n; done");
+    site.back_up("");
+    site.shell("truncate -s 0 state/*/*/*/.sync/items");
+    assert_eq!(site.run("once docs --with b --send-only --dry-run").expect(0).stdout, "");
+    site.shell("rm -r docs/d");
+    site.run("once docs --with b --send-only").expect(6).expect_stderr(&["lacks 12 of the 14"]);
+}
+
+#[test]
+fn inner_mount_point_is_remembered_while_the_outer_disk_is_missing() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/home; echo 0 >docs/a");
+    let Some(_disk) = Mount::tmpfs(&site.path("outer"), "1m") else { return };
+    site.shell("mkdir outer/ada inner; echo 1 >outer/b; echo 2 >inner/c");
+    let night = |mounts: &str| {
+        let script = format!("{mounts}; host/bin/sync-peer once docs --with b --send-only -q; echo $?");
+        site.shell(&format!("unshare -m sh -c '{script}'"))
+    };
+    let outer = "mount --bind outer docs/home";
+    assert_eq!(night(&format!("{outer}; mount -t tmpfs none docs/home/ada; cp inner/c docs/home/ada")), "0");
+    assert_eq!([night(":"), night(outer)], ["1", "1"]);
+    assert_eq!(site.files("b"), "a home/ada/c home/b");
+}
+
+#[test]
 fn stale_state_does_not_hide_a_mass_deletion() {
     let site = Site::new();
     site.shell("mkdir docs; echo 0 >docs/a");

@@ -1,6 +1,7 @@
 //! The file `directories` of the cache, which has the [`View`] of the last run.
 //!
-//! The cache says only what the source had, and nothing about the backup. So it can be stale, lost or damaged without harm.
+//! The cache says only what the source had, and nothing about the backup. So it can be stale, lost or damaged, and the source is then
+//! judged more strictly.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -23,6 +24,7 @@ const MUST_LIST: u8 = 1;
 const HAS_VISIBLE_FILE: u8 = 2;
 const HAS_CTIME: u8 = 4;
 const IS_LISTED: u8 = 8;
+const HAS_LINKS: u8 = 16;
 
 #[derive(Default)]
 pub(super) struct Cache {
@@ -31,6 +33,8 @@ pub(super) struct Cache {
     pub(super) owners: BTreeSet<Id>,
     /// The paths whose deletion waits for a confirmation.
     pub(super) held: BTreeSet<RelPath>,
+    /// The files that have replaced one of equal size since the guard last judged a run.
+    pub(super) copied: usize,
     /// That of the file on the disk.
     checksum: Option<Fingerprint>,
 }
@@ -48,6 +52,22 @@ impl Cache {
             Ok(Self { checksum: Some(*checksum), ..Self::decode(body)? })
         };
         read().unwrap_or_default()
+    }
+
+    /// Returns true if the cache knows the files of the last run.
+    pub(super) const fn is_intact(&self) -> bool {
+        self.checksum.is_some()
+    }
+
+    /// Drops all that is in blocks, and keeps the mount points and the held deletions.
+    pub(super) fn without_files(mut self) -> Self {
+        for node in self.view.nodes.values_mut() {
+            node.items = Block::Empty;
+            node.fingerprint = item::fingerprint(&[]);
+            node.ctime = None;
+            node.listed_with = None;
+        }
+        Self { checksum: None, ..self }
     }
 
     /// A failure only slows the next run down. The old file goes then, because a run that lists only some directories trusts it.
@@ -100,6 +120,12 @@ impl Cache {
         for path in &self.held {
             put_bytes(&mut out, path.as_bytes());
         }
+        put_number(&mut out, self.copied as u64);
+        put_number(&mut out, self.view.hidden.len() as u64);
+        for (path, place) in &self.view.hidden {
+            put_bytes(&mut out, path.as_bytes());
+            encode_place(*place, &mut out);
+        }
         for (path, node) in &self.view.nodes {
             put_bytes(&mut out, path.as_bytes());
             encode_node(node, &mut out)?;
@@ -118,19 +144,47 @@ impl Cache {
         for _ in 0..input.number::<u64>()? {
             cache.held.insert(input.path()?);
         }
+        cache.copied = input.number()?;
+        let mut hidden = BTreeMap::new();
+        for _ in 0..input.number::<u64>()? {
+            hidden.insert(input.path()?, decode_place(&mut input)?);
+        }
         let mut nodes = BTreeMap::new();
         while !input.is_empty() {
             nodes.insert(input.path()?, decode_node(&mut input)?);
         }
-        cache.view = View::new(nodes);
+        cache.view = View { hidden, ..View::new(nodes) };
         Ok(cache)
     }
+}
+
+fn encode_place(place: Place, out: &mut Vec<u8>) {
+    match place {
+        Place::Ordinary => out.push(0),
+        Place::Unknown => out.push(1),
+        Place::Replaced(is_mount_point) => out.extend([2, is_mount_point.into()]),
+        Place::Mounted(identity) => {
+            out.push(3);
+            out.extend_from_slice(&identity.to_le_bytes());
+        }
+    }
+}
+
+fn decode_place(input: &mut Input<'_>) -> io::Result<Place> {
+    Ok(match input.byte()? {
+        0 => Place::Ordinary,
+        1 => Place::Unknown,
+        2 => Place::Replaced(input.byte()? == 1),
+        3 => Place::Mounted(u64::from_le_bytes(input.array()?)),
+        _ => return Err(invalid("place")),
+    })
 }
 
 fn encode_node(node: &Node, out: &mut Vec<u8>) -> io::Result<()> {
     let flags = [
         (node.must_list, MUST_LIST),
         (node.has_visible_file, HAS_VISIBLE_FILE),
+        (node.has_links, HAS_LINKS),
         (node.ctime.is_some(), HAS_CTIME),
         (node.listed_with.is_some(), IS_LISTED),
     ];
@@ -140,15 +194,7 @@ fn encode_node(node: &Node, out: &mut Vec<u8>) -> io::Result<()> {
     out.extend_from_slice(&node.rules.to_le_bytes());
     out.extend_from_slice(&node.fingerprint);
     out.extend_from_slice(&node.listed_with.unwrap_or_default());
-    match node.place {
-        Place::Ordinary => out.push(0),
-        Place::Unknown => out.push(1),
-        Place::Replaced(is_mount_point) => out.extend([2, is_mount_point.into()]),
-        Place::Mounted(identity) => {
-            out.push(3);
-            out.extend_from_slice(&identity.to_le_bytes());
-        }
-    }
+    encode_place(node.place, out);
     match node.items {
         Block::Empty => put_number(out, 0),
         Block::Stored { offset, len, checksum } => {
@@ -169,13 +215,7 @@ fn decode_node(input: &mut Input<'_>) -> io::Result<Node> {
     let rules = u64::from_le_bytes(input.array()?);
     let fingerprint = input.array()?;
     let listed_with = input.array()?;
-    let place = match input.byte()? {
-        0 => Place::Ordinary,
-        1 => Place::Unknown,
-        2 => Place::Replaced(input.byte()? == 1),
-        3 => Place::Mounted(u64::from_le_bytes(input.array()?)),
-        _ => return Err(invalid("place")),
-    };
+    let place = decode_place(input)?;
     let items = match input.number()? {
         0 => Block::Empty,
         len => Block::Stored { len, offset: input.number()?, checksum: u64::from_le_bytes(input.array()?) },
@@ -186,6 +226,7 @@ fn decode_node(input: &mut Input<'_>) -> io::Result<Node> {
         place,
         must_list: flags & MUST_LIST != 0,
         has_visible_file: flags & HAS_VISIBLE_FILE != 0,
+        has_links: flags & HAS_LINKS != 0,
         rules,
         fingerprint,
         items,

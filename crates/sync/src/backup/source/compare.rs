@@ -26,6 +26,8 @@ pub(super) struct Plan {
     pub(super) linked: BTreeMap<u64, FirstName>,
     pub(super) moves: Vec<Move>,
     pub(super) gone: Vec<Gone>,
+    /// The files and links that must wait for the deletion of a directory at their path.
+    pub(super) deferred: Vec<RelPath>,
     pub(super) donors: Donors,
     /// The number and the size of the files that may have to be sent.
     pub(super) files: u64,
@@ -53,6 +55,17 @@ pub(super) struct Gone {
     pub(super) leaves: Vec<(RelPath, Option<(u64, ContentId)>)>,
     /// The other entries, each after its parent.
     pub(super) directories: Vec<RelPath>,
+}
+
+impl Gone {
+    const fn new(path: RelPath, entry: Entry) -> Self {
+        Self { path, entry, leaves: Vec::new(), directories: Vec::new() }
+    }
+}
+
+/// Returns true for a directory with files. Replacing it would delete them before the guard has judged that.
+pub(super) const fn is_in_the_way(old: &Entry) -> bool {
+    old.listing().is_some() && old.files() > 0
 }
 
 /// The contents that leave their paths in this round, and so may appear at others.
@@ -219,19 +232,16 @@ impl<D: BackupDisk> Comparison<'_, D> {
                     if let Some(old) = &old {
                         old.encode(&mut replaced);
                     }
-                    if item.entry.is_none() || item.entry != old {
+                    if let Some(entry) = old.as_ref().filter(|old| is_in_the_way(old)) {
+                        let path = join(path, &item.name)?;
+                        self.plan.deferred.push(path.clone());
+                        self.plan.gone.push(Gone::new(path, entry.clone()));
+                    } else if item.entry.is_none() || item.entry != old {
                         has_work = true;
                         self.changed_item(path, item, old)?;
                     }
                 }
-                (None, Some(entry)) => {
-                    self.plan.gone.push(Gone {
-                        path: join(path, &entry.name)?,
-                        entry,
-                        leaves: Vec::new(),
-                        directories: Vec::new(),
-                    });
-                }
+                (None, Some(entry)) => self.plan.gone.push(Gone::new(join(path, &entry.name)?, entry)),
                 (None, None) => {}
             }
         }

@@ -9,7 +9,7 @@
 
 mod admission;
 mod blocks;
-pub mod cache;
+pub(crate) mod cache;
 mod compare;
 mod deletions;
 mod doubts;

@@ -30,6 +30,7 @@ const MAX_ROUNDS: u32 = 6;
 const MIN_BUDGET_BYTES: u64 = 1 << 20;
 /// The most paths of each kind that the record of a run names.
 const MAX_NAMED: usize = 10;
+const DEFERRED: &str = "it replaces a directory that the backup has not deleted";
 const ESCAPED: &str = "it was moved or deleted while it was read or sent. If it was moved, the next run sends it";
 
 /// The choices of one run.
@@ -142,7 +143,7 @@ impl<'a, D: BackupDisk> Source<'a, D> {
     pub(crate) fn open(disk: &'a D, destination: &'a dyn Destination, options: &'a Options<'a>) -> io::Result<Self> {
         match Self::with_cache(disk, destination, options, Cache::load(disk)) {
             Err(error) if error.get_ref().is_some_and(|cause| cause.is::<Damaged>()) => {
-                Self::with_cache(disk, destination, options, Cache::default())
+                Self::with_cache(disk, destination, options, Cache::load(disk).without_files())
             }
             opened => opened,
         }
@@ -156,7 +157,7 @@ impl<'a, D: BackupDisk> Source<'a, D> {
     ) -> io::Result<Self> {
         let began = disk.now();
         let blocks = Blocks::open(disk, blocks::FILE, options.is_dry);
-        let selection = options.changed.map_or(Selection::All, Selection::Changed);
+        let selection = options.changed.map_or(Selection::All, Selection::Reported);
         // A remote backup walks its copy meanwhile. It rarely has rules of its own, so the walk does not wait for them.
         let (mut view, mut scan) = walk(disk, &blocks, options, &cache.view, selection, &[])?;
         let survey = destination.survey()?;
@@ -164,10 +165,25 @@ impl<'a, D: BackupDisk> Source<'a, D> {
             (view, scan) = walk(disk, &blocks, options, &cache.view, Selection::All, &survey.rules)?;
         }
         cache.view = view;
+        cache.copied = cache.copied.saturating_add(scan.findings.copied);
         let top = destination.top()?;
         let plan = compare(disk, &blocks, &mut cache.view, &scan.admission, destination, &top, true)?;
         let confirmed = options.yes_delete.unwrap_or(0);
         Ok(Self { disk, destination, options, began, confirmed, blocks, cache, survey, scan, top, plan })
+    }
+
+    /// Returns false if the cache was missing or damaged, so that the guard cannot recognise a half-copied source.
+    pub(crate) const fn has_cache(&self) -> bool {
+        self.cache.is_intact()
+    }
+
+    /// Walks again if any block of the cache is damaged. Call this before [`Self::inspect`], which needs all of them.
+    pub(crate) fn check_cache(&mut self) -> io::Result<()> {
+        if self.cache.view.nodes.values().any(|node| self.blocks.read(self.disk, &node.items).is_err()) {
+            let cache = Cache::load(self.disk).without_files();
+            *self = Self::with_cache(self.disk, self.destination, self.options, cache)?;
+        }
+        Ok(())
     }
 
     /// Returns the number of files in the directories that the walk has listed.
@@ -229,7 +245,6 @@ impl<'a, D: BackupDisk> Source<'a, D> {
 
     fn send_and_record(&mut self, start: Report) -> io::Result<Outcome> {
         let files_before = self.top.files() as usize;
-        let copied = self.scan.findings.copied;
         let mut tally = Tally::default();
         if !self.survey.lost.is_empty() {
             self.compare(true)?;
@@ -238,9 +253,8 @@ impl<'a, D: BackupDisk> Source<'a, D> {
 
         let verdict = std::mem::take(&mut tally.doubts).into_verdict();
         let has_deletions = !self.plan.gone.is_empty();
-        let before = Loss { files: files_before, copied, ..Loss::default() };
-        let removals = self.delete(&verdict.kept, before, &mut tally)?;
-        if has_deletions && !tally.refused.is_empty() {
+        let removals = self.delete(&verdict.kept, files_before, &mut tally)?;
+        if has_deletions && !(tally.refused.is_empty() && self.plan.deferred.is_empty()) {
             self.retry_refused(&mut tally)?;
         }
 
@@ -318,18 +332,19 @@ impl<'a, D: BackupDisk> Source<'a, D> {
             if is_done || round == MAX_ROUNDS {
                 break;
             }
-            let selection = Selection::Changed(&BTreeSet::new());
             (self.cache.view, self.scan) =
-                walk(self.disk, &self.blocks, self.options, &self.cache.view, selection, &self.survey.rules)?;
+                walk(self.disk, &self.blocks, self.options, &self.cache.view, Selection::Changed, &self.survey.rules)?;
             self.compare(true)?;
         }
         Ok(())
     }
 
-    /// A deletion can free space, or a name on a disk that ignores case.
+    /// A deletion can free space, the path of a directory, or a name on a disk that ignores case.
     fn retry_refused(&mut self, tally: &mut Tally) -> io::Result<()> {
         tally.retried.extend(tally.skipped.extract_if(.., |path, _| tally.refused.contains(path)));
+        tally.retried.extend(self.plan.deferred.iter().map(|path| (path.clone(), DEFERRED.to_owned())));
         self.compare(false)?;
+        tally.skipped.extend(self.plan.deferred.iter().map(|path| (path.clone(), DEFERRED.to_owned())));
         self.send_round(tally, Some(&Budget { began: self.began, bytes: 0.into() }))?;
         // A file that has vanished meanwhile can no longer be followed.
         let escaped = std::mem::take(&mut tally.doubts).into_verdict().escaped;
@@ -431,9 +446,15 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         }
     }
 
-    /// `before` has the counts that the start of the run has found.
-    fn delete(&mut self, kept: &BTreeSet<RelPath>, before: Loss, tally: &mut Tally) -> io::Result<Removals> {
-        let held_before = std::mem::take(&mut self.cache.held);
+    /// `files` is their number in the backup before the run.
+    fn delete(&mut self, kept: &BTreeSet<RelPath>, files: usize, tally: &mut Tally) -> io::Result<Removals> {
+        // What the guard has seen stays valid for the paths that this run cannot see.
+        let held_before = self.cache.held.clone();
+        self.cache.held.retain(|path| self.cache.view.hides(path));
+        let copied = self.cache.copied;
+        if self.cache.view.nodes.values().all(|node| node.trouble.is_none()) {
+            self.cache.copied = 0;
+        }
         if self.plan.gone.is_empty() {
             return Ok(Removals::default());
         }
@@ -441,15 +462,11 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         let deletions = Deletions::new(&self.plan.gone, kept, &self.scan.admission);
         let at_top = self.blocks.items(self.disk, &view.nodes[&RelPath::root()].items)?;
         let top_files: Vec<_> = at_top.into_iter().filter(|item| item.stamp.is_file).map(|item| item.name).collect();
-        let loss = Loss {
-            files: before.files,
-            copied: before.copied,
-            ..deletions.loss(view, &top_files, &tally.moved, &held_before)
-        };
+        let loss = Loss { files, copied, ..deletions.loss(view, &top_files, &tally.moved, &held_before) };
         let Options { lacks_guard, keep, observer, .. } = *self.options;
         let holds = if lacks_guard { Holds::default() } else { loss.judge(self.confirmed, keep) };
         if holds.deleted {
-            self.cache.held = deletions.deleted();
+            self.cache.held.extend(deletions.deleted());
         }
         for refusal in deletions.send(holds, self.destination, &Progress::new(observer, 0, 0))? {
             tally.undeleted.push((refusal.path, refusal.why));

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use rustix::fs::FileType;
 
 use super::blocks::{Block, Blocks};
-use super::compare::{FirstName, Plan, Work, join};
+use super::compare::{FirstName, Plan, Work, is_in_the_way, join};
 use super::doubts::Doubts;
 use super::item::{self, Fingerprint, Item, Stamp, is_settled};
 use super::progress::Progress;
@@ -180,7 +180,7 @@ impl<'a, D: BackupDisk> Round<'a, D> {
         let mut slice_bytes = 0;
         for (item, old) in pair_up(items.iter().enumerate(), old, |(_, item), old| item.name.cmp(&old.name)) {
             let Some((position, item)) = item else { continue };
-            if item.entry.is_some() && item.entry == old {
+            if (item.entry.is_some() && item.entry == old) || old.as_ref().is_some_and(is_in_the_way) {
                 continue;
             }
             if slice_bytes >= SLICE_BYTES || slices.last().is_some_and(|slice| slice.len() == SLICE_FILES) {

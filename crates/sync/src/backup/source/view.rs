@@ -18,6 +18,8 @@ pub(super) struct Node {
     pub(super) must_list: bool,
     /// True if it has a regular file whose name begins with no dot.
     pub(super) has_visible_file: bool,
+    /// True if one of its files has further names, through which it can change.
+    pub(super) has_links: bool,
     /// Covers the rules of this directory and of those above it.
     pub(super) rules: u64,
     pub(super) fingerprint: Fingerprint,
@@ -46,6 +48,8 @@ pub(super) enum Place {
 #[derive(Default)]
 pub(super) struct View {
     pub(super) nodes: BTreeMap<RelPath, Node>,
+    /// The mount points below directories that are unreadable or unmounted at present.
+    pub(super) hidden: BTreeMap<RelPath, Place>,
 }
 
 impl View {
@@ -55,7 +59,7 @@ impl View {
                 parent.subdirectories.push(path);
             }
         }
-        let mut view = Self { nodes };
+        let mut view = Self { nodes, hidden: BTreeMap::new() };
         // A listing has the entries of the subdirectories, so a change in one of them outdates all listings above it.
         for path in view.bottom_up() {
             let node = &view.nodes[&path];
@@ -64,6 +68,26 @@ impl View {
             }
         }
         view
+    }
+
+    pub(super) fn place(&self, path: &RelPath) -> Option<Place> {
+        self.nodes.get(path).map(|node| node.place).or_else(|| self.hidden.get(path).copied())
+    }
+
+    /// Returns true if the walk could not find out whether `path` exists.
+    pub(super) fn hides(&self, path: &RelPath) -> bool {
+        let nearest = self.nodes.get(path).or_else(|| path.ancestors().find_map(|at| self.nodes.get(&at)));
+        nearest.is_some_and(|node| node.trouble.is_some() || matches!(node.place, Place::Replaced(_)))
+    }
+
+    /// Remembers the mount points of the `previous` view that this one hides.
+    pub(super) fn keep_hidden_places(&mut self, previous: &Self) {
+        let of_nodes = previous.nodes.iter().map(|(path, node)| (path, &node.place));
+        for (path, place) in of_nodes.chain(&previous.hidden) {
+            if *place != Place::Ordinary && !self.nodes.contains_key(path) && self.hides(path) {
+                self.hidden.insert(path.clone(), *place);
+            }
+        }
     }
 
     pub(super) fn bottom_up(&self) -> Vec<RelPath> {

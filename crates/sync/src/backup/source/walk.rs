@@ -32,7 +32,10 @@ const SUBVOLUME: &str = "it is a nested subvolume, which a snapshot shows empty:
 pub(super) enum Selection<'a> {
     All,
     /// These, and those with a new ctime.
-    Changed(&'a BTreeSet<RelPath>),
+    /// A watcher reports only one name of a file, so also the directories with hard links.
+    Reported(&'a BTreeSet<RelPath>),
+    /// Those with a new ctime.
+    Changed,
 }
 
 pub(super) struct Walk<'a, D: BackupDisk> {
@@ -114,7 +117,8 @@ impl<D: BackupDisk> Walk<'_, D> {
             all.invalid.append(&mut part.invalid);
             nodes.extend(part.nodes);
         }
-        let view = View::new(nodes);
+        let mut view = View::new(nodes);
+        view.keep_hidden_places(self.previous);
         self.add_files_of_missing_directories(disk, &view, &mut all.missing);
         Ok((view, all))
     }
@@ -134,9 +138,10 @@ impl<D: BackupDisk> Walk<'_, D> {
         Node {
             identity: 0,
             ctime: None,
-            place: self.previous.nodes.get(path).map_or(Place::Unknown, |before| before.place),
+            place: self.previous.place(path).unwrap_or(Place::Unknown),
             must_list: true,
             has_visible_file: false,
+            has_links: false,
             rules: 0,
             fingerprint: item::fingerprint(&[]),
             items: Block::Empty,
@@ -184,9 +189,10 @@ impl<D: BackupDisk> Walk<'_, D> {
         let mut node = Node {
             identity: identity(&status),
             ctime: is_settled(status.ctime, listed_at).then_some(status.ctime),
-            place: place(at_path, &status, is_mount_point(task, &status)),
+            place: place(self.previous.place(path), &status, is_mount_point(task, &status)),
             must_list: has_rules || has_omissions,
             has_visible_file: items.iter().any(|item| item.stamp.is_file && !item.name.starts_with(b".")),
+            has_links: items.iter().any(|item| item.stamp.links > 1),
             rules,
             fingerprint: item::fingerprint(&items),
             items: Block::Empty,
@@ -217,9 +223,13 @@ impl<D: BackupDisk> Walk<'_, D> {
 
     /// Returns the previous node and the directory's device, if it need not be listed.
     fn unchanged(&self, disk: &D, task: &Task) -> Option<(&Node, u64)> {
-        let Selection::Changed(named) = self.selection else { return None };
         let node = self.previous.nodes.get(&task.path)?;
-        if node.must_list || node.trouble.is_some() || node.rules != task.rules || named.contains(&task.path) {
+        let is_selected = match self.selection {
+            Selection::All => true,
+            Selection::Reported(named) => node.has_links || named.contains(&task.path),
+            Selection::Changed => false,
+        };
+        if node.must_list || node.trouble.is_some() || node.rules != task.rules || is_selected {
             return None;
         }
         let status = disk.status(&task.path).ok()?;
@@ -335,9 +345,9 @@ fn combine(above: u64, own: &OwnRules) -> u64 {
     own.digest.map_or(above, |digest| above.rotate_left(1) ^ digest)
 }
 
-fn place(before: Option<&Node>, status: &Status, is_mount_point: bool) -> Place {
+fn place(before: Option<Place>, status: &Status, is_mount_point: bool) -> Place {
     let now = if is_mount_point { Place::Mounted(identity(status)) } else { Place::Ordinary };
-    if before.is_none_or(|before| before.place == now) { now } else { Place::Replaced(is_mount_point) }
+    if before.is_none_or(|before| before == now) { now } else { Place::Replaced(is_mount_point) }
 }
 
 /// Reads the attributes of a directory, unless it is unchanged since `before`.

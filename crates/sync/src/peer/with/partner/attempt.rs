@@ -27,7 +27,7 @@ use crate::peer::home::Home;
 use crate::peer::status::Amount;
 use crate::peer::with::coverage::{Counter, Coverage};
 use crate::peer::with::error::PartnerError;
-use crate::peer::with::judgement::{Doubt, Facts, Verdict, judge};
+use crate::peer::with::judgement::{Doubt, Facts, Standing, Verdict, judge};
 use crate::peer::with::meeting::{Decide, Meeting};
 use crate::peer::with::side::{self, Mismatch, Place};
 use crate::sync::{Keep, Notice};
@@ -121,12 +121,13 @@ impl Subject {
     /// Returns what a run would do, and true if that would be a first meeting.
     pub(super) fn preview(&self, disk: &Disk, destination: &dyn Destination) -> io::Result<(Meeting, bool)> {
         let options = Options { is_dry: true, ..self.options() };
-        let (meeting, coverage) = self.compare(&Source::open(disk, destination, &options)?, true)?;
+        let (meeting, coverage) = self.compare(&mut Source::open(disk, destination, &options)?, true)?;
         Ok((meeting, matches!(judge(&self.facts, Some(&coverage)), Verdict::Accept { is_first_meeting: true, .. })))
     }
 
     /// Without `lists_actions`, it reads no file, and the meeting is empty.
-    fn compare(&self, source: &Source<'_, Disk>, lists_actions: bool) -> io::Result<(Meeting, Coverage)> {
+    fn compare(&self, source: &mut Source<'_, Disk>, lists_actions: bool) -> io::Result<(Meeting, Coverage)> {
+        source.check_cache()?;
         // A run in the future says nothing about the age of a file.
         let mut counter = Counter::new(self.last_run.filter(|time| *time <= wall_time()));
         let mut actions = Vec::new();
@@ -230,8 +231,11 @@ impl Attempt {
         source: &mut Source<'_, Disk>,
         warnings: &mut Vec<String>,
     ) -> io::Result<Result<(), PartnerError>> {
-        let facts = Facts { looks_restored: source.looks_restored(), ..self.subject.facts };
-        if judge(&facts, None) != Verdict::Compare {
+        let mut facts = Facts { looks_restored: source.looks_restored(), ..self.subject.facts };
+        if facts.standing == Standing::Indexed && !source.has_cache() {
+            facts.standing = Standing::Expected;
+        }
+        if matches!(judge(&facts, None), Verdict::Accept { .. }) {
             return Ok(Ok(()));
         }
         let (meeting, coverage) = self.subject.compare(source, !facts.standing.is_known())?;
