@@ -75,6 +75,7 @@ row() {
     # Run only the tests of the protocol that contains the bug. The other tests would take most of the time.
     case $mutant in
         merge_* | plan_*) unit=netbelt_sync tests=merge:: storms=storms seeds='' ;;
+        sync_backup_*) unit=netbelt_sync tests=backup:: storms=storms seeds='' ;;
         sync_*) unit=netbelt_sync tests=sync:: storms=storms seeds='' ;;
         refused_after_proposal) unit=netbelt_node tests=http:: storms='' seeds='' ;;
         watch_*) unit=netbelt_node tests='http::kv::stream:: watch:: http::etcd::watch::' storms='' seeds='' ;;

@@ -138,7 +138,7 @@ fn run_backups(seeds: impl IntoIterator<Item = u64>) -> backups::Figures {
 /// These seeds find the known bugs `sync_backup_*`, which `scripts/checks/mutants.sh` checks.
 #[test]
 fn chosen_seeds_restore_every_kept_run() {
-    assert!(run_backups([0, 1]).disk_calls > 10_000, "the runs must do something");
+    assert!(run_backups([1, 20, 36]).disk_calls > 10_000, "the runs must do something");
 }
 
 /// `NETBELT_SEED` selects one seed, or the first of `NETBELT_SEEDS`.

@@ -14,6 +14,7 @@ use crate::backup::old_items::Key;
 use crate::folder::store::MANIFESTS;
 use crate::folder::{FileSystem, WHOLE, content_of};
 use crate::merge::{ChunkId, ContentId, ListingId, RelPath};
+use netbelt_protocols::mutant;
 
 #[derive(Default)]
 pub(super) struct Marks {
@@ -148,6 +149,10 @@ impl<'a, D: FileSystem> Collector<'a, D> {
         }
         let (marked, unmarked): (Vec<_>, Vec<_>) =
             self.items.whole_files().partition(|content| marks.items.contains(&file_key(*content)));
+        if mutant!("sync_backup_holder_of_chunk_collected") {
+            marks.chunks.clear();
+            return Ok(());
+        }
         if unmarked.is_empty() {
             return Ok(());
         }

@@ -21,6 +21,7 @@ use crate::backup::old_items::{self, OldItems};
 use crate::folder::{BackupDisk, FileSystem, Kind, is_absent, is_full, reserve, store};
 use crate::merge::{ContentId, RelPath};
 use crate::sync::Keep;
+use netbelt_protocols::mutant;
 
 /// A full disk frees this much more than is missing.
 const MARGIN: u64 = 1 << 20;
@@ -327,7 +328,9 @@ impl<D: BackupDisk> Stock<'_, D> {
     ) -> io::Result<Collected> {
         self.refuse_during_batch()?;
         // Ages need no listing. So a run with an unreadable one expires in time, and then no longer blocks the collection.
-        record(self.disk, self.records, &mut decision)?;
+        if !mutant!("sync_backup_removal_before_expiry") {
+            record(self.disk, self.records, &mut decision)?;
+        }
 
         let mut collector = collector(self.disk, self.packs, self.records, self.head, items, depth);
         let mut pressure = Pressure::default();
@@ -337,6 +340,9 @@ impl<D: BackupDisk> Stock<'_, D> {
         let kept = decision.plan.kept();
         let live_pages = if depth == Depth::Everything { Some(collector.live_pages(&kept)?) } else { None };
         let marks = collector.mark_without(&kept, &decision.oversized)?;
+        if mutant!("sync_backup_removal_before_expiry") {
+            collector.sweep(&kept, &marks)?;
+        }
         record(self.disk, self.records, &mut decision)?;
         if !decision.oversized.is_empty() {
             let runs = collector.runs_with(&kept, &decision.oversized)?;

@@ -19,6 +19,7 @@ use crate::backup::catalog::encoding::invalid;
 use crate::backup::catalog::{Body, Entry, Next, Packs, Root, Trees};
 use crate::folder::{BackupDisk, is_full};
 use crate::merge::RelPath;
+use netbelt_protocols::mutant;
 
 /// Makes the `changes` part of the head. `dirty` has what the batch has written.
 pub(super) fn install<D: BackupDisk>(
@@ -43,7 +44,9 @@ pub(super) fn install<D: BackupDisk>(
 
     // A power failure must not bring back a file that an earlier batch has left in this directory.
     keeper.dirty.add_content(&new);
-    keeper.dirty.flush(disk)?;
+    if !mutant!("sync_backup_head_before_flush") {
+        keeper.dirty.flush(disk)?;
+    }
     books.head.next = Some(Next { root: next, moves: Vec::new() });
     books.write_head(disk)?;
 
@@ -92,7 +95,9 @@ fn change_plain_copy<D: BackupDisk>(
         keeper.dirty.flush(disk)?;
     }
     transition(books, next, keeper).apply(&mut failures)?;
-    keeper.dirty.flush(disk)?;
+    if !mutant!("sync_backup_single_root_before_flush") {
+        keeper.dirty.flush(disk)?;
+    }
 
     // The head keeps what is left at a path that has failed, so one such path cannot block all later runs.
     let mut corrections = Changes::default();

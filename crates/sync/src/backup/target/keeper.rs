@@ -13,6 +13,7 @@ use super::manifests;
 use crate::backup::catalog::{Body, Entry};
 use crate::folder::{BackupDisk, Manifest, Store, WHOLE, hash, store};
 use crate::merge::{ContentId, RelPath};
+use netbelt_protocols::mutant;
 
 /// In `.sync`. It lists the versions that no run has, for `restore --reverted`.
 const REVERTED: &str = "reverted.jsonl";
@@ -121,6 +122,7 @@ impl<'a, D: BackupDisk> Keeper<'a, D> {
             disk.remove_file(&item)?;
         }
         match way {
+            Way::Link if mutant!("sync_backup_leaving_file_not_kept") => {}
             Way::Link => disk.hard_link(path, &item)?,
             Way::Rename => {
                 with_reserve(disk, || disk.write_into(&parent(path), || disk.rename_over(path, &item)))?;

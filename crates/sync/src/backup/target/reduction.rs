@@ -8,6 +8,7 @@ use super::layout::{NEW, child, look};
 use crate::folder::store::{CHUNKS, FILES, MANIFESTS, item_path};
 use crate::folder::{BackupDisk, Store, content_of};
 use crate::merge::{ContentId, RelPath};
+use netbelt_protocols::mutant;
 
 /// A whole file of the store, and the content that has taken its path in the head.
 pub(super) struct Replacement {
@@ -30,7 +31,9 @@ pub(super) fn reduce(disk: &impl BackupDisk, replacements: &[Replacement]) -> io
         return Ok(());
     }
     // A chunk gets its name only when it is durable, so that a power failure leaves no damaged file in the store.
-    dirty.flush(disk)?;
+    if !mutant!("sync_backup_chunk_named_before_flush") {
+        dirty.flush(disk)?;
+    }
     for chunk in copied {
         let item = item_path(CHUNKS, chunk);
         disk.rename_over(&temporary(chunk), &item)?;
