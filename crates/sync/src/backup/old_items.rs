@@ -89,13 +89,18 @@ impl OldItems {
 
     /// Replaces the file atomically and durably.
     pub(crate) fn write(&self, disk: &impl FileSystem) -> io::Result<()> {
+        let text = self.text();
+        with_reserve(disk, || replace(disk, &RelPath::private(FILE), text.as_bytes()))
+    }
+
+    fn text(&self) -> String {
         let mut text = String::new();
         for (Key { kind, content }, OldItem { since, bytes, role }) in &self.items {
             let name = content.to_string();
             writeln!(text, "{kind}/{}/{name} {} {bytes} {}", &name[..1], since.0, role.name())
                 .expect("writing to memory succeeds");
         }
-        with_reserve(disk, || replace(disk, &RelPath::private(FILE), text.as_bytes()))
+        text
     }
 
     pub(crate) fn contains(&self, kind: &'static str, content: ContentId) -> bool {
@@ -135,9 +140,39 @@ impl OldItems {
         for key in keys {
             rest.items.remove(key);
         }
-        rest.write(disk)?;
+        match replace(disk, &RelPath::private(FILE), rest.text().as_bytes()) {
+            Err(error) if is_full(&error) => rest.strike_out_others(disk)?,
+            written => written?,
+        }
         *self = rest;
         Ok(())
+    }
+
+    /// Makes the lines of all other items invalid. This overwrites the file in place, because a full disk has no room for a second list.
+    fn strike_out_others(&self, disk: &impl FileSystem) -> io::Result<()> {
+        const BLOCK_BYTES: usize = 4096;
+        let path = RelPath::private(FILE);
+        let before = read_whole(disk, &path)?;
+        let mut after = before.clone();
+        for line in after.split_mut(|byte| *byte == b'\n') {
+            if parse(&String::from_utf8_lossy(line)).is_some_and(|(key, _)| !self.items.contains_key(&key)) {
+                line[0] = b'#';
+            }
+        }
+        let file = disk.open_to_write(&path)?;
+        let write = || {
+            for (number, (old, new)) in before.chunks(BLOCK_BYTES).zip(after.chunks(BLOCK_BYTES)).enumerate() {
+                if old != new {
+                    disk.write_at(&file, new, (number * BLOCK_BYTES) as u64)?;
+                }
+            }
+            disk.sync(&file)
+        };
+        match with_reserve(disk, write) {
+            // A file system that copies on write may lack room even for this. A line whose item is gone does no harm.
+            Err(error) if is_full(&error) => Ok(()),
+            written => written,
+        }
     }
 }
 
@@ -185,6 +220,7 @@ pub(crate) fn note_loss(disk: &impl BackupDisk) -> io::Result<()> {
 mod tests {
     use super::*;
     use crate::folder::Disk;
+    use crate::sim::disk::{Quirks, SimDisk};
 
     #[test]
     fn damaged_line_costs_only_its_item() {
@@ -201,6 +237,20 @@ mod tests {
 
         disk.write_at(&disk.open_to_write(&RelPath::private(FILE)).unwrap(), b"\xff", 20).unwrap();
         list.items.pop_first();
+        assert_eq!(OldItems::read(&disk).unwrap().items, list.items);
+    }
+
+    #[test]
+    fn items_are_dropped_without_room_for_a_second_list() {
+        let disk = SimDisk::new(Quirks::default());
+        let _ = disk.make_directory(&RelPath::private(FILE).parent().unwrap(), 0o700);
+        let item = OldItem { since: WallTime(1), bytes: 7, role: Role::Plain };
+        let keys: Vec<_> = (0..200).map(|number| Key { kind: CHUNKS, content: ContentId([number; 32]) }).collect();
+        let mut list = OldItems { items: keys.iter().map(|key| (*key, item)).collect() };
+        list.write(&disk).unwrap();
+        disk.set_space(5000);
+        list.expire(&disk, &keys[50..100]).unwrap();
+        assert_eq!(list.items.len(), 150);
         assert_eq!(OldItems::read(&disk).unwrap().items, list.items);
     }
 }
