@@ -183,8 +183,10 @@ impl<D: BackupDisk> Destination for Target<D> {
         let books = &mut state.books;
         books.record(disk, report.clone(), Ending::Ended)?;
         books.head.running = None;
+        // A failure must not stop the expiry, which may remove its cause.
+        let mut forgotten = Ok(());
         for path in &self.forget {
-            with_reserve(disk, || books.stock(disk).forget(path))?;
+            forgotten = forgotten.and(with_reserve(disk, || books.stock(disk).forget(path)));
         }
         match with_reserve(disk, || books.stock(disk).clean_after_run(self.shared.retention)) {
             Ok(cleaned) => notes.warnings.extend(cleaned.warnings),
@@ -198,6 +200,10 @@ impl<D: BackupDisk> Destination for Target<D> {
         books.write_head(disk)?;
         drop(state);
         reserve::fill(disk);
+        // After a success, the source would not repeat the paths to forget.
+        forgotten.map_err(|error| {
+            io::Error::new(error.kind(), format!("the run is recorded, but forget has failed: {error}"))
+        })?;
         Ok(notes.into_warnings())
     }
 }

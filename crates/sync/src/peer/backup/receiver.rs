@@ -357,13 +357,20 @@ impl Destination for Receiver {
         self.check_place(home)?;
         let mut warnings = self.warnings_of_omissions(home, report).map_err(io::Error::other)?;
         let keep = self.order.limits.in_force(home).map_err(io::Error::other)?;
-        match conversion::clean_old_runs(home, keep, &self.forgotten_paths()) {
-            Ok(()) => {}
-            // After a success, the source would not repeat the paths to forget.
-            Err(error) if !self.order.forget.is_empty() => return Err(io::Error::other(error)),
-            Err(error) => warnings.push(format!("cannot remove old versions: {error}")),
+        let paths = self.forgotten_paths();
+        let mut cleaned = conversion::clean_old_runs(home, keep, &paths);
+        // If the paths cannot be forgotten, the run must still be recorded, and old versions must expire.
+        let mut forgotten = Ok(());
+        if cleaned.is_err() && !paths.is_empty() {
+            forgotten = cleaned;
+            cleaned = conversion::clean_old_runs(home, keep, &[]);
+        }
+        if let Err(error) = cleaned {
+            warnings.push(format!("cannot remove old versions: {error}"));
         }
         warnings.extend(target.finish(report)?);
+        // After a success, the source would not repeat the paths to forget.
+        forgotten.map_err(|error| io::Error::other(format!("the run is recorded, but forget has failed: {error}")))?;
         let mut progress = lock(&self.progress);
         if !(report.is_continuous && progress.follows_continuous) {
             warnings.extend(limits::warning_of_defaults(home));
