@@ -156,7 +156,8 @@ fn full_disk_fails_the_run_instead_of_removing_the_previous_one() {
     assert_eq!(site.back_up(""), "");
     site.shell("cp first docs/next");
     site.run(BY_HAND).expect(1);
-    assert!(site.run("verify b").expect(1).stdout.starts_with("next: its last version has not arrived"));
+    assert_eq!(site.runs("b", 1).last().unwrap(), "skipped");
+    site.run("verify b").expect(0);
 }
 
 /// The runs are 40 days apart, so each has a month of its own.
@@ -234,4 +235,39 @@ fn gc_repairs_each_file_of_the_catalog_from_its_copy() {
         site.shell("diff -r b/.sync/catalog b/.sync/catalog-copy");
         site.run("verify b").expect(0);
     }
+}
+
+#[test]
+fn forget_follows_renames_and_leaves_the_versions_of_other_files() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/conf docs/export; cd docs; echo secret1 >conf/key; echo 1 >conf/other");
+    site.shell("cd docs; echo secret2 >token; echo draft >thesis; cp thesis export; seq 9 | split -l 1");
+    site.back_up("");
+    site.shell("cd docs; echo secret3 >conf/key; echo secret4 >token; echo final >thesis");
+    site.back_up("");
+    site.shell("cd docs; mv conf config; mv token export");
+    site.back_up("");
+    for path in ["config/key", "export"] {
+        site.run(&format!("forget docs {path}")).expect(0);
+    }
+    site.back_up("");
+    assert_eq!(site.shell("grep -rl secret b || :"), "");
+    site.run(&format!("restore out thesis --with b --at {}", site.runs("b", 0)[0])).expect(0);
+    assert_eq!(site.shell("cat out/thesis"), "draft");
+    site.run("verify b").expect(0);
+}
+
+#[test]
+fn failing_forget_stops_neither_the_run_nor_the_expiry() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo secret >docs/key; echo 1 >docs/a");
+    site.back_up("");
+    site.shell("ls b/.sync/catalog*/*.pack >first; echo 2 >docs/a");
+    site.back_up("");
+    site.shell("rm $(cat first)");
+    site.run("forget docs key").expect(0);
+    site.run(&format!("{BY_HAND} --keep 0s")).expect_stderr(&["the run is recorded, but forget has failed"]);
+    assert_eq!(site.runs("b", 1), ["expired", "expired", "complete"]);
+    site.back_up("");
+    assert_eq!(site.shell("grep -rl secret b || :"), "");
 }

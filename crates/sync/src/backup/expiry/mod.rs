@@ -3,10 +3,12 @@
 //! - `plan` decides, by the limits in `retention` and the times in `timeline`.
 //! - `collector` finds the `items` of the store that no kept run needs, from the `departures` between their trees.
 //! - `stock` records each decision before it removes anything. `reverted` is the list of foreign files, which expire too.
+//! - `forgotten` selects the contents that `forget` erases.
 //! - `notes`, `scratch` and `thinning` save work on later nights, and `warning` has the messages.
 
 mod collector;
 mod departures;
+mod forgotten;
 mod items;
 mod notes;
 mod plan;

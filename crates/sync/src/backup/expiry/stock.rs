@@ -8,6 +8,7 @@ use netbelt_protocols::wire::hex;
 
 use super::collector::Collector;
 use super::departures::Departures;
+use super::forgotten;
 use super::items::{self, Items, Scale};
 use super::notes::Notes;
 use super::plan::{Claim, Plan, Situation};
@@ -16,7 +17,7 @@ use super::reverted::Reverted;
 use super::thinning::dispensable_lines;
 use super::timeline::Occasion;
 use super::warning::Warning;
-use crate::backup::catalog::{Check, Ending, Head, Line, Packs, Records, Root, Trees, make_directories};
+use crate::backup::catalog::{Check, Ending, Head, Line, Packs, Records, Trees, make_directories};
 use crate::backup::old_items::{self, OldItems};
 use crate::folder::{BackupDisk, FileSystem, Kind, is_absent, is_full, reserve, store};
 use crate::merge::{ContentId, RelPath};
@@ -242,22 +243,13 @@ impl<D: BackupDisk> Stock<'_, D> {
         (stored - spared < missing && missing <= stored).then(|| Warning::InTheWay.text(self.disk, spared))
     }
 
-    /// Erases from all runs the contents that they have at or below `path`, unless the head still has them.
+    /// Erases from all runs the contents that they have at or below `path` or its former names, unless another file has them.
     pub(crate) fn forget(&mut self, path: &RelPath) -> io::Result<()> {
         self.refuse_during_batch()?;
         let reverted = Reverted::read(self.disk)?;
         let mut contents: BTreeSet<ContentId> = reverted.contents_at(path).collect();
         let trees = Trees { disk: self.disk, packs: self.packs };
-        let mut later = Root::empty();
-        for (_, run) in self.records.kept().rev() {
-            trees.visit_leaving(path, run.root, later, &mut |_, content, _| {
-                contents.insert(content);
-            })?;
-            later = run.root;
-        }
-        trees.reach([self.head.root], |content, _| {
-            contents.remove(&content);
-        })?;
+        forgotten::select(&trees, self.records, self.head.root, path, &mut contents)?;
 
         let line = Line::Forgotten { path: hex::of(path.as_bytes()), contents: contents.iter().copied().collect() };
         append(self.disk, self.records, &line)?;

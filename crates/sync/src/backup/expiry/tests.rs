@@ -325,9 +325,11 @@ fn forget_erases_a_path_but_no_chunk_or_content_that_others_need() {
     let [public, secret] = versions("a");
     let mut backup = Backup::new();
     backup.run(5, &[("public", &public), ("key", b"first key"), ("copy", b"shared")]);
+    // The public version needs chunks of the secret, which only an expired run has at that path.
     backup.run(4, &[("public", &secret), ("key", b"shared")]);
     backup.run(3, &[("public", b""), ("key", &secret)]);
     backup.run(2, &[("key", b"")]);
+    backup.records.append(&backup.disk, Line::Expired(vec![2])).unwrap();
     backup.revert("key", b"foreign key", 0);
     backup.revert("keyboard", b"other", 0);
     let partial = backup.at(&RelPath::private("partial/d"));
