@@ -52,7 +52,8 @@ impl Omissions {
 
     pub(crate) fn add(&mut self, path: &RelPath, rule: &str, file: &str) {
         let find = |rule: &str, file: &str| self.by_rule.iter().position(|it| it.rule == rule && it.file == file);
-        let (mut rule, mut file) = (shortened(rule), shortened(file));
+        let mut rule = shortened(rule);
+        let mut file = shortened(file);
         if self.by_rule.len() >= MAX_RULES && find(rule, file).is_none() {
             (rule, file) = ("...", "further files");
         }

@@ -1,9 +1,7 @@
 //! The source of a backup, and the state of its link.
 
 use super::*;
-use crate::common::inside;
 use crate::common::mount::Mount;
-use crate::common::system::{can_show_proc, with_proc};
 
 #[test]
 fn source_is_only_read_and_keeps_its_commands() {

@@ -129,7 +129,9 @@ impl<D: FileSystem> Trees<'_, D> {
         let old = self.listing(old.unwrap_or_else(empty_listing))?;
         let new = self.listing(new.unwrap_or_else(empty_listing))?;
         for (old, new) in pair_up(&old, &new, |old, new| old.name.cmp(&new.name)) {
-            if let Some(either) = old.or(new).filter(|_| old != new) {
+            if old != new
+                && let Some(either) = old.or(new)
+            {
                 self.diff(&join(path, &either.name)?, old, new, visit)?;
             }
         }

@@ -351,7 +351,8 @@ fn forget_erases_a_path_but_no_chunk_or_content_that_others_need() {
 fn small_packs_are_merged_under_a_reader() {
     let mut backup = Backup::new();
     backup.run(1, &[("a", b"first")]);
-    let (early, first) = (Packs::open(&backup.disk).unwrap(), backup.head.root);
+    let early = Packs::open(&backup.disk).unwrap();
+    let first = backup.head.root;
     for number in 0..20 {
         backup.run(0, &[("a", number.to_string().as_bytes())]);
         backup.clean(TEN_DAYS);

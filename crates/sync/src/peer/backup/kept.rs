@@ -127,7 +127,8 @@ pub(in crate::peer) fn faults(
     history: &History,
     rules: &IgnoreRules,
 ) -> Result<Vec<(RelPath, String)>, Error> {
-    let (runs, disk) = (runs::old(home)?, home.disk()?);
+    let runs = runs::old(home)?;
+    let disk = home.disk()?;
     let contents = open(&disk, history).map_err(home.read_error())?;
     let is_due = |run: &usize| !may_have_expired(&disk, &runs[*run]);
     let mut intact = BTreeSet::new();

@@ -449,8 +449,11 @@ async fn frames_with_false_lengths_are_refused() {
 
 #[test]
 fn changes_that_a_lane_does_not_allow_are_refused() {
-    let (root, inner, private) = (RelPath::root(), path("a"), RelPath::private("key"));
-    let (file, directory) = (file("a"), directory("a"));
+    let root = RelPath::root();
+    let inner = path("a");
+    let private = RelPath::private("key");
+    let file = file("a");
+    let directory = directory("a");
     let begin = || Change::BeginFile { path: &inner, size: 1 };
     for changes in [
         vec![Change::Write(b"1")],

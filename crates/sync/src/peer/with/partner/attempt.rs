@@ -291,7 +291,9 @@ impl Attempt {
             on_event(BackupEvent::Notice(Notice::Doubtful { files, of: removals.of }));
         }
         let ignored = format!("the rules now ignore {} of the backup", counted(removals.ignored as u64, "file"));
-        if let Some(files) = removals.unconfirmed().filter(|_| removals.holds_ignored) {
+        if removals.holds_ignored
+            && let Some(files) = removals.unconfirmed()
+        {
             let advice = format!("correct the rules, or confirm with --yes-delete {files}");
             on_event(BackupEvent::Warning(format!("{ignored}, over half of all: {advice}")));
         } else if removals.ignored > 0 {
