@@ -163,12 +163,10 @@ fn restore_during_and_after_a_cut_run_gives_the_last_one_that_ended() {
     source.kill();
     source.wait_for_exit();
     site.run("verify b").expect(0).expect_stderr(&["was cut"]);
-
-    // This records the run, which keeps its id.
-    site.run("gc b").expect(0);
     let after = site.run("restore after . --with b").expect(0).expect_stderr(&["a later one was cut"]);
     assert_eq!([site.files("during"), site.files("after")], ["monday"; 2]);
     assert_eq!(advised_id(&during.stderr), advised_id(&after.stderr));
+    site.run("gc b").expect(0);
     assert_eq!(site.runs("b", 1), ["complete"]);
     site.shell("rm docs/0/video");
     site.back_up("");
