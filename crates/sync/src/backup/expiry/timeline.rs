@@ -149,9 +149,12 @@ impl<'a> Timeline<'a> {
         if count == 0 {
             return BTreeSet::new();
         }
+        // A correction can move a run into a period that has no other, which must not displace the oldest one.
+        let is_misdated = |run: &Dated<'_>| period.of(run.time) != period.of(run.record.recorded);
+        let has_misdated = self.runs.iter().any(|run| run.is_kept && run.is_complete() && is_misdated(run));
         // A recorded time that was ahead takes the place of a period, and while the clock is behind, the corrected times are wrong. So a
         // run stays if either kind of time selects it.
-        let mut selected = self.select(period, count, |run| run.time);
+        let mut selected = self.select(period, count.saturating_add(has_misdated.into()), |run| run.time);
         selected.extend(self.select(period, count, |run| run.record.recorded));
         selected
     }

@@ -228,6 +228,14 @@ fn periods_keep_their_last_complete_runs() {
 }
 
 #[test]
+fn misdated_run_displaces_no_month() {
+    let mut backup = Backup::keeping(1).with_periods(0, 3, 0);
+    backup.run_on([82, 152, 119]);
+    backup.record(day(200), Kind::Incomplete);
+    assert!(backup.run_on([213, 214]).contains(&82));
+}
+
+#[test]
 fn limits_remove_the_longest_periods_last() {
     let mut backup = Backup::keeping(1000).with_periods(3, 3, 2);
     backup.run_on([365, 390, 396, 410, 426, 427, 433, 434, 435]);
