@@ -140,7 +140,7 @@ pub(super) async fn status(origin: &Origin, output: &Output) -> Result<(), Failu
             _ if let Some(why) = &unreachable => text += &format!("\n{why}"),
             (false, 0) => text += stopped,
             (false, _) if home.is_link() || stores_trees => {
-                text += &format!("{stopped}\nchanged since the last run: {left}")
+                text += &format!("{stopped}\nchanged since the last run: {left}");
             }
             (false, _) => {
                 text += &format!("{stopped}\ndifferent from the log: {left} (changed here, or not received yet)");

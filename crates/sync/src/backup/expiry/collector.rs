@@ -73,7 +73,7 @@ impl<'a, D: FileSystem> Collector<'a, D> {
                 }
             }
             Line::Forgotten { contents, .. } => {
-                self.forgotten.extend(contents.iter().map(|content| (*content, number)))
+                self.forgotten.extend(contents.iter().map(|content| (*content, number)));
             }
             Line::Run(_) | Line::Expired(_) => {}
         }

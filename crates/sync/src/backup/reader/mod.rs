@@ -101,7 +101,7 @@ impl<D: BackupDisk> Reader<D> {
 
     /// Returns true if all parts of the content exist, even if they are damaged.
     pub(crate) fn is_present(&self, content: ContentId, size: u64) -> io::Result<bool> {
-        self.search(None, content, size).is_present()
+        self.search(None, content, size).finds_all()
     }
 
     fn search<'a>(&'a self, path: Option<&'a RelPath>, content: ContentId, size: u64) -> Search<'a, D> {

@@ -95,7 +95,7 @@ impl<'a, D: BackupDisk> Search<'a, D> {
         Ok(true)
     }
 
-    pub(super) fn is_present(mut self) -> io::Result<bool> {
+    pub(super) fn finds_all(mut self) -> io::Result<bool> {
         let disk = self.disk;
         if self.size == 0 || self.exists(&stored_path(self.content, self.size)) {
             return Ok(true);

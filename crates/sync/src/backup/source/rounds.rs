@@ -21,6 +21,7 @@ use super::walk::{Findings, Selection, Walk};
 use crate::backup::catalog::{Entry, Report};
 use crate::backup::destination::{Destination, Survey};
 use crate::backup::{Omissions, OmittedCopies, shortened};
+use crate::folder::attributes::Attributes;
 use crate::folder::{BackupDisk, IgnoreRules, is_absent};
 use crate::merge::{ContentId, RelPath, WallTime};
 use crate::sync::Keep;
@@ -142,7 +143,7 @@ impl<'a, D: BackupDisk> Source<'a, D> {
     /// Walks the source, and compares it with the backup. It changes only the cache.
     pub(crate) fn open(disk: &'a D, destination: &'a dyn Destination, options: &'a Options<'a>) -> io::Result<Self> {
         match Self::with_cache(disk, destination, options, Cache::load(disk)) {
-            Err(error) if error.get_ref().is_some_and(|cause| cause.is::<Damaged>()) => {
+            Err(error) if error.get_ref().and_then(|cause| cause.downcast_ref::<Damaged>()).is_some() => {
                 Self::with_cache(disk, destination, options, Cache::load(disk).without_files())
             }
             opened => opened,
@@ -431,7 +432,7 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         let view = &mut self.cache.view;
         for path in view.bottom_up() {
             let node = &view.nodes[&path];
-            self.cache.owners.extend(node.entry.attributes.iter().flat_map(|attributes| attributes.ids()));
+            self.cache.owners.extend(node.entry.attributes.iter().flat_map(Attributes::ids));
             let digest = if node.trouble.is_none() { view.digest_of_subdirectories(node) } else { None };
             if node.listed_with == digest {
                 continue;

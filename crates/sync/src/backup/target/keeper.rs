@@ -153,9 +153,9 @@ impl<'a, D: BackupDisk> Keeper<'a, D> {
             None => (with_reserve(disk, || disk.create(&list))?, 0),
         };
         // A power failure or a full disk can have cut the last line.
-        let mut last = [b'\n'];
+        let mut last = *b"\n";
         disk.read_at(&file, &mut last, end.saturating_sub(1))?;
-        let text = format!("{}{line}\n", if last == [b'\n'] { "" } else { "\n" });
+        let text = format!("{}{line}\n", if last == *b"\n" { "" } else { "\n" });
         with_reserve(disk, || disk.write_at(&file, text.as_bytes(), end))?;
         self.dirty.add(&list);
         let text =

@@ -45,7 +45,7 @@ impl<'a, D: BackupDisk> TargetLane<'a, D> {
             match attempt(self)? {
                 // Even if this frees nothing, the end of the batch or another lane may have. So one more attempt follows.
                 Err(Fault::Disk(error)) if is_full(&error) && may_succeed => {
-                    may_succeed = self.shared.make_room(bytes, &error)?
+                    may_succeed = self.shared.make_room(bytes, &error)?;
                 }
                 result => return Ok(result),
             }

@@ -85,7 +85,7 @@ async fn route(
         let answer = match reply {
             Reply::Taken { lane } | Reply::Chunks { lane, .. } => {
                 // A closed lane does not wait for its last acknowledgements.
-                if let None | Some(Err(TrySendError::Full(_))) = lanes.get(lane).map(|lane| lane.try_send(reply)) {
+                if lanes.get(lane).is_none_or(|lane| matches!(lane.try_send(reply), Err(TrySendError::Full(_)))) {
                     return Err(invalid("reply to a lane"));
                 }
                 continue;

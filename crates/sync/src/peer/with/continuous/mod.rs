@@ -241,7 +241,7 @@ impl<O: Observer> Runs<'_, O> {
             tracing::info!("connected to {} again", self.options.target);
         }
         if let Some(text) = run.copies.text() {
-            self.warn(text);
+            self.warn(&text);
         }
         self.board.files = run.files;
         self.board.set_skipped(&run.skipped, run.held_deletions);
@@ -314,7 +314,7 @@ impl<O: Observer> Runs<'_, O> {
 
     fn on_event(&mut self, event: BackupEvent, is_full: bool) {
         match event {
-            BackupEvent::Linked(link) => self.on_link(link),
+            BackupEvent::Linked(link) => self.on_link(*link),
             BackupEvent::Joined(backup) => {
                 if self.board.backup.replace(backup).is_none() {
                     self.observer.on_event(&Event::Joined(backup));
@@ -330,7 +330,7 @@ impl<O: Observer> Runs<'_, O> {
                     self.notify(notice);
                 }
             }
-            BackupEvent::Warning(text) => self.warn(text),
+            BackupEvent::Warning(text) => self.warn(&text),
             BackupEvent::Left(left) => {
                 self.board.left = left;
                 self.observer.on_progress(left);
@@ -343,9 +343,9 @@ impl<O: Observer> Runs<'_, O> {
         self.board.push(notice);
     }
 
-    fn warn(&mut self, text: String) {
-        if self.repeats.is_new(text.clone()) {
-            self.observer.on_event(&Event::Warning(&text));
+    fn warn(&mut self, text: &str) {
+        if self.repeats.is_new(text.to_owned()) {
+            self.observer.on_event(&Event::Warning(text));
         }
     }
 

@@ -46,7 +46,7 @@ pub struct BackupJob {
 
 pub enum BackupEvent {
     /// The link is locked, and belongs to the backup.
-    Linked(Home),
+    Linked(Box<Home>),
     Joined(DeviceId),
     Scanned {
         files: usize,
@@ -213,7 +213,7 @@ impl Attempt {
         for event in warnings.into_iter().map(BackupEvent::Warning) {
             on_event(event);
         }
-        for event in [BackupEvent::Linked(link.home.clone()), BackupEvent::Joined(id), scanned] {
+        for event in [BackupEvent::Linked(Box::new(link.home.clone())), BackupEvent::Joined(id), scanned] {
             on_event(event);
         }
         let outcome = source.send(start)?;

@@ -252,7 +252,7 @@ impl Task {
                     entered.push(position);
                 }
                 Node::Symlink { target, .. } => {
-                    omitted[position] = staging.make_symlink(name, target, job.metadata())?
+                    omitted[position] = staging.make_symlink(name, target, job.metadata())?;
                 }
                 Node::Special { .. } => unreachable!("no item has a special file"),
             }
