@@ -133,8 +133,7 @@ fn sync_peer_keeps_backup_roles_pinned_rules_and_old_versions() {
     assert_eq!(sync("status source --json").expect(0).json()["trusts"][0]["backup"], true);
     sync("once source --with backup").expect(2).expect_stderr(&["is a backup"]);
 
-    // `gc` publishes changes, and only the pinned rule hides `notes.own` from it.
-    sync("gc source").expect(0);
+    sync("gc source").expect(1).expect_stderr(&["gc in the backup"]);
     let log = sync("log source --json").expect(0).stdout;
     assert!(log.contains("gone") && !log.contains("notes.own"), "{log}");
 

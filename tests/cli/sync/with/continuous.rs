@@ -56,7 +56,8 @@ fn wait_records_a_run_only_if_more_than_the_time_of_a_directory_has_changed() {
     site.shell("mkdir -p docs/d; echo 1 >docs/d/a");
     let _source = site.start_backup(RUN);
     site.shell("touch -t 200102030405 docs/d");
-    assert_eq!(site.run("wait docs").expect(0).stdout, "in sync with 1 peer\n");
+    // The line goes on if the watcher reports that change only during the run.
+    assert!(site.run("wait docs").expect(0).stdout.starts_with("in sync with 1 peer"));
     assert_eq!(site.runs("docs", 1), ["complete"]);
     site.shell("echo 22 >docs/d/a");
     site.run("wait docs").expect(0);
