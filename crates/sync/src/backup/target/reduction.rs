@@ -77,7 +77,12 @@ fn copy_chunks(
         if copied.contains(&content) {
             continue;
         }
-        if store.read_content(disk, content)?.is_some() {
+        let is_stored = match store.read_content(disk, content) {
+            // The owner of a shared directory cannot read a chunk that root has stored.
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => false,
+            bytes => bytes?.is_some(),
+        };
+        if is_stored {
             dirty.add(&item_path(CHUNKS, content));
             continue;
         }

@@ -108,7 +108,8 @@ impl Disk {
             } else if is_below("new") {
                 false // a backup renames these entries into its plain copy
             } else {
-                let is_metadata = ["manifests", "catalog", "catalog-copy"].into_iter().any(is_below);
+                let is_metadata = ["manifests", "catalog", "catalog-copy"].into_iter().any(is_below)
+                    || *path == RelPath::private("partial/manifest");
                 is_directory || is_metadata || path.parent() == RelPath::private("tmp").parent()
             }
         };
