@@ -160,6 +160,21 @@ fn full_disk_fails_the_run_instead_of_removing_the_previous_one() {
     site.run("verify b").expect(0);
 }
 
+#[test]
+fn small_edit_is_saved_on_a_disk_that_another_program_has_filled() {
+    let site = Site::new();
+    let Some(_disk) = Mount::tmpfs(&site.path("disk"), "8m") else { return };
+    let once = "once docs --with disk/b --send-only";
+    site.shell("mkdir docs; echo 1 >docs/a");
+    site.run(once).expect(0);
+    site.shell("cat /dev/zero >disk/other || true");
+    for version in ["2", "3"] {
+        site.shell(&format!("echo {version} >docs/a"));
+        site.run(once).expect(0);
+        assert_eq!(site.shell("cat disk/b/a"), version);
+    }
+}
+
 /// The runs are 40 days apart, so each has a month of its own.
 #[test]
 fn monthly_runs_outlive_their_age_until_the_option_ends() {

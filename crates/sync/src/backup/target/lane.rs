@@ -10,7 +10,7 @@ use crate::backup::catalog::encoding::invalid;
 use crate::backup::catalog::{Body, Entry};
 use crate::backup::destination::{Lane, Refusal};
 use crate::backup::tasks::lock;
-use crate::folder::{BackupDisk, Manifest, Store, content_of, is_full};
+use crate::folder::{BackupDisk, Manifest, Store, WHOLE, content_of, is_full, reserve};
 use crate::merge::{ChunkId, RelPath};
 
 const COPY_BUFFER_BYTES: u64 = 1 << 20;
@@ -117,9 +117,21 @@ impl<'a, D: BackupDisk> TargetLane<'a, D> {
             Err(fault) => return Ok(Err(fault)),
         };
         let bytes = entry.size().filter(|size| *size <= MAX_BUFFERED_BYTES).unwrap_or_default();
-        self.with_room(bytes, |lane| {
-            lane.in_batch(&upload.path, bytes, |stage| Ok(upload.stage(stage, entry, &manifest)?))
-        })
+        let attempt =
+            |lane: &mut Self| lane.in_batch(&upload.path, bytes, |stage| Ok(upload.stage(stage, entry, &manifest)?));
+        let mut result = self.with_room(bytes, attempt)?;
+        // Small edits should still be saved on a disk that another program has filled.
+        let is_small = entry.size().is_some_and(|size| size <= WHOLE);
+        while is_small && matches!(&result, Err(Fault::Disk(error)) if is_full(error)) && self.release_spare() {
+            result = attempt(self)?;
+        }
+        Ok(result)
+    }
+
+    fn release_spare(&self) -> bool {
+        // No other lane may use or refill the reserve meanwhile.
+        let _state = self.shared.write();
+        reserve::release_spare(&self.place.disk)
     }
 
     /// Uploads a file from the backup's own data.

@@ -12,6 +12,8 @@ const PIECE_BYTES: u64 = 128 << 10;
 pub(crate) const BYTES: u64 = PIECES as u64 * PIECE_BYTES;
 /// Number of pieces that only [`write_into_piece`] uses.
 const KEPT_PIECES: usize = 4;
+/// The most bytes that the reserve may lack after [`release_spare`].
+const SPARE_BYTES: u64 = 4 * PIECE_BYTES;
 
 pub(crate) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
@@ -54,6 +56,12 @@ pub(crate) fn spent(disk: &impl FileSystem) -> u64 {
 pub(crate) fn release(disk: &impl FileSystem) -> bool {
     let left: Vec<_> = pieces().filter(|piece| disk.stat(piece).is_ok()).skip(KEPT_PIECES).collect();
     left[left.len() / 2..].iter().filter(|piece| disk.remove_file(piece).is_ok()).count() > 0
+}
+
+/// Frees one piece for a user's small file, unless the records may need it. Returns true if it has done so.
+pub(crate) fn release_spare(disk: &impl FileSystem) -> bool {
+    let last = pieces().filter(|piece| disk.stat(piece).is_ok()).last();
+    spent(disk) + PIECE_BYTES <= SPARE_BYTES && last.is_some_and(|piece| disk.remove_file(&piece).is_ok())
 }
 
 /// Replaces a file in `.sync` atomically and durably. It overwrites a piece, because ext4 may reserve a freed block for root.
