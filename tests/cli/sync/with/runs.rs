@@ -238,6 +238,23 @@ fn verify_on_exfat_accepts_links_that_exist_only_in_listings() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn backup_on_exfat_follows_renames_that_change_only_case() {
+    let site = Site::new();
+    let Some(_disk) = Mount::exfat(&site.path("usb")) else { return };
+    site.shell("mkdir -p docs/photos; echo 1 >docs/photos/a; echo 2 >docs/readme; echo 3 >docs/k");
+    site.run("once docs --with usb/b --send-only").expect(0);
+    site.shell("cd docs; mv photos Photos; mv readme README; rm k; mkdir K; echo 4 >K/x");
+    site.run("once docs --with usb/b --send-only").expect(0);
+    site.run("restore out . --with usb/b").expect(0);
+    assert_eq!(
+        site.shell("diff -r docs out; diff -r -x .sync docs usb/b; cat out/Photos/a out/README out/K/x"),
+        "1 2 4"
+    );
+    site.run("verify usb/b").expect(0);
+}
+
+#[test]
 fn expired_run_is_listed_and_refused() {
     let site = Site::new();
     site.shell("mkdir docs; echo 1 >docs/a");

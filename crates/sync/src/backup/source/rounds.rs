@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
 use netbelt_base::helpers::counted;
 
@@ -20,6 +21,7 @@ use super::view::View;
 use super::walk::{Findings, Selection, Walk};
 use crate::backup::catalog::{Entry, Report};
 use crate::backup::destination::{Destination, Survey};
+use crate::backup::target::NAME_CLASH;
 use crate::backup::{Omissions, OmittedCopies, shortened};
 use crate::folder::attributes::Attributes;
 use crate::folder::{BackupDisk, IgnoreRules, is_absent};
@@ -31,6 +33,8 @@ const MAX_ROUNDS: u32 = 6;
 const MIN_BUDGET_BYTES: u64 = 1 << 20;
 /// The most paths of each kind that the record of a run names.
 const MAX_NAMED: usize = 10;
+/// On a FUSE disk, the kernel remembers each spelling that it has looked up for one second, even if the file is deleted under another.
+const NAME_CACHE_LIFE: Duration = Duration::from_millis(1100);
 const DEFERRED: &str = "it replaces a directory that the backup has not deleted";
 const ESCAPED: &str = "it was moved or deleted while it was read or sent. If it was moved, the next run sends it";
 
@@ -342,6 +346,9 @@ impl<'a, D: BackupDisk> Source<'a, D> {
 
     /// A deletion can free space, the path of a directory, or a name on a disk that ignores case.
     fn retry_refused(&mut self, tally: &mut Tally) -> io::Result<()> {
+        if tally.skipped.values().any(|why| why == NAME_CLASH) {
+            self.disk.pause(NAME_CACHE_LIFE);
+        }
         tally.retried.extend(tally.skipped.extract_if(.., |path, _| tally.refused.contains(path)));
         tally.retried.extend(self.plan.deferred.iter().map(|path| (path.clone(), DEFERRED.to_owned())));
         self.compare(false)?;

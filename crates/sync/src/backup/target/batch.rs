@@ -15,6 +15,10 @@ use crate::backup::tasks::lock;
 use crate::folder::{BackupDisk, Manifest, WHOLE};
 use crate::merge::{RelPath, WallTime};
 
+/// The reason of a refusal that the deletion of the other name resolves.
+pub(crate) const NAME_CLASH: &str =
+    "the backup's disk cannot tell its name from another one that differs in case or Unicode form";
+
 const MAX_NANOSECONDS: u64 = 30_000_000_000;
 const MAX_BYTES: u64 = 1 << 30;
 const MAX_ENTRIES: usize = 100_000;
@@ -171,9 +175,7 @@ fn check_name(disk: &impl BackupDisk, path: &RelPath) -> io::Result<()> {
 /// Explains why a name could not be created in a directory of `.sync/new` that exists.
 pub(super) fn explained(error: io::Error) -> io::Error {
     match error.kind() {
-        io::ErrorKind::AlreadyExists => io::Error::other(
-            "the backup's disk cannot tell its name from another one that differs in case or Unicode form",
-        ),
+        io::ErrorKind::AlreadyExists => io::Error::other(NAME_CLASH),
         // The drivers of exFAT report a character such as a colon like this.
         io::ErrorKind::NotFound | io::ErrorKind::InvalidInput => {
             io::Error::other(format!("the backup's disk does not accept its name: {error}"))

@@ -36,6 +36,7 @@ mod upload;
 use std::io;
 use std::sync::Mutex;
 
+pub(crate) use batch::NAME_CLASH;
 use books::Books;
 pub(crate) use first_tree::{FirstTree, Known};
 use lane::TargetLane;
