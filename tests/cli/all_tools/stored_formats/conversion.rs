@@ -232,6 +232,41 @@ fn old_runs_expire_by_the_ages_of_their_versions() {
     assert_eq!(sample.holders_of("first"), "backup/note\n");
 }
 
+/// Dates the runs of the sample back, so that the second is the last one of its month.
+fn sample_of_two_months() -> Sample {
+    let sample = Sample::new(NIGHTS);
+    for (line, day) in (1..).zip(["01-10", "01-25", "02-10"]) {
+        sample.shell(&format!("sed -i '{line}s/[0-9-]*T/2020-{day}T/' backup/.sync/runs.jsonl"));
+    }
+    sample.shell("rm source/large");
+    sample
+}
+
+#[test]
+fn periods_keep_old_runs_until_later_runs_displace_them() {
+    let sample = sample_of_two_months();
+    let starts = sample.starts();
+    let before = sample.restore_each(&starts[1..]);
+    for _ in 0..2 {
+        sample.run(&format!("{NIGHT} --keep 0s --keep-monthly 12")).expect(0);
+    }
+    sample.run("gc backup --keep 0s").expect(0);
+    assert_eq!(sample.runs("kept")[1..3], [true, true]);
+    assert_eq!(sample.restore_each(&starts[1..]), before);
+
+    sample.run("gc backup --keep 0s --keep-monthly 1").expect(0);
+    assert_eq!(sample.runs("kept")[..3], [false; 3]);
+}
+
+#[test]
+fn periods_of_gc_keep_old_runs_but_yield_to_a_size() {
+    let sample = sample_of_two_months();
+    sample.run("gc backup --keep 0s --keep-monthly 12").expect(0);
+    assert_eq!(sample.runs("kept")[1..], [true, true]);
+    sample.run(&format!("{NIGHT} --keep-monthly 12 --max-size 1")).expect(0);
+    assert_eq!(sample.runs("kept")[..2], [false, false]);
+}
+
 #[test]
 fn size_limit_removes_old_versions_with_a_warning() {
     let sample = Sample::new(NIGHTS);

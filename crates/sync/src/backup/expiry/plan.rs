@@ -5,7 +5,7 @@ use std::io;
 
 use super::retention::Retention;
 use super::timeline::{DAY, Occasion, Period, Timeline};
-use crate::backup::catalog::{Records, Root};
+use crate::backup::catalog::{Ending, Records, Root};
 use crate::backup::old_items::Key;
 use crate::merge::{ContentId, WallTime};
 
@@ -27,6 +27,8 @@ pub(super) struct Situation<'a> {
     pub(super) head: Root,
     /// The last time at which each content was set aside.
     pub(super) reverted: &'a BTreeMap<ContentId, WallTime>,
+    /// The longest period that selects a run from before the conversion. Such a run needs the tree of the conversion.
+    pub(super) old_period: Option<Period>,
     pub(super) occasion: Occasion,
     pub(super) now: WallTime,
 }
@@ -58,9 +60,7 @@ impl Plan {
         let has_aged = |since| keep.age.is_zero() || timeline.has_passed(since, age);
 
         let mut periodic = BTreeMap::new();
-        for (period, count) in
-            [(Period::Week, periods.weeks), (Period::Month, periods.months), (Period::Year, periods.years)]
-        {
+        for (period, count) in Period::with_counts(periods) {
             periodic.extend(timeline.last_of_periods(period, count).into_iter().map(|run| (run, period)));
         }
         let last_success = timeline.last_success();
@@ -78,7 +78,11 @@ impl Plan {
                     continue;
                 }
             };
-            let period = periodic.get(&run.number).copied();
+            let period = if run.record.ending == Ending::Found {
+                situation.old_period
+            } else {
+                periodic.get(&run.number).copied()
+            };
             let outlives_age = period.is_some() || (last_success == Some(run.number) && !keep.age.is_zero());
             if has_aged(replaced) && !outlives_age {
                 plan.expired.push(claim);

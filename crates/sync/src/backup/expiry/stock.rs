@@ -11,6 +11,7 @@ use super::departures::Departures;
 use super::forgotten;
 use super::items::{self, Items, Scale};
 use super::notes::Notes;
+use super::old_periods::{Hold, OLD_LOG};
 use super::plan::{Claim, Plan, Situation};
 use super::retention::{Cleaned, Periods, Retention};
 use super::reverted::Reverted;
@@ -26,8 +27,6 @@ use netbelt_protocols::mutant;
 
 /// A full disk frees this much more than is missing.
 const MARGIN: u64 = 1 << 20;
-/// A converted backup has this file for as long as it has old runs.
-const OLD_LOG: &str = "events.jsonl";
 const KEEP_ALL: Retention = Retention {
     keep: Keep { age: Duration::MAX, bytes: u64::MAX },
     periods: Periods { weeks: 0, months: 0, years: 0 },
@@ -46,6 +45,7 @@ struct Decision {
     plan: Plan,
     reverted: Reverted,
     old: OldItems,
+    hold: Option<Hold>,
     /// The versions that are above the size limit.
     oversized: BTreeSet<ContentId>,
 }
@@ -279,15 +279,18 @@ impl<D: BackupDisk> Stock<'_, D> {
     /// Leaves out the old items, whose list can be long.
     fn decide(&self, retention: Retention, occasion: Occasion) -> io::Result<Decision> {
         let reverted = Reverted::read(self.disk)?;
+        let now = self.disk.now();
+        let hold = Hold::read(self.disk, self.records, retention.periods, occasion, now)?;
         let situation = Situation {
             records: self.records,
             head: self.head.root,
             reverted: &reverted.times(),
+            old_period: hold.map(|hold| hold.period),
             occasion,
-            now: self.disk.now(),
+            now,
         };
         let plan = Plan::new(&situation, retention);
-        Ok(Decision { plan, reverted, old: OldItems::default(), oversized: BTreeSet::new() })
+        Ok(Decision { plan, reverted, old: OldItems::default(), hold, oversized: BTreeSet::new() })
     }
 
     fn decide_for_room(&self, retention: Retention) -> io::Result<Decision> {
@@ -298,14 +301,25 @@ impl<D: BackupDisk> Stock<'_, D> {
         Ok(decision)
     }
 
-    /// The items from before the conversion are older than any run with a tree, so a limit removes them first.
+    /// The items from before the conversion are older than any run with a tree, so a limit removes them first. Those that a period keeps
+    /// go directly before the tree of the conversion, which has the rank of that period.
     fn add_old_items(&self, decision: &mut Decision, old: OldItems) {
-        let unspared: Vec<_> = old.unspared(self.records, self.head).into_iter().map(|(key, _)| key).collect();
+        let unspared = old.unspared(self.records, self.head);
         let mut spared: BTreeSet<_> = old.items.keys().copied().collect();
-        for key in &unspared {
+        for (key, _) in &unspared {
             spared.remove(key);
         }
-        decision.plan.removable.splice(..0, unspared.into_iter().map(Claim::Old));
+        let unheld = unspared.partition_point(|(_, item)| decision.hold.is_none_or(|hold| item.since < hold.since));
+        let claims: Vec<_> = unspared.into_iter().map(|(key, _)| Claim::Old(key)).collect();
+        let removable = &mut decision.plan.removable;
+        let place = match self.records.kept().find(|(_, run)| run.ending == Ending::Found) {
+            Some((found, _)) => {
+                removable.iter().position(|claim| *claim == Claim::Run(found)).unwrap_or(removable.len())
+            }
+            None => 0,
+        };
+        removable.splice(place..place, claims[unheld..].iter().copied());
+        removable.splice(..0, claims[..unheld].iter().copied());
         decision.plan.spared.extend(spared.into_iter().map(Claim::Old));
         decision.old = old;
     }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::retention::Periods;
 use crate::backup::catalog::{Ending, Record, Records};
 use crate::merge::WallTime;
 use crate::merge::time::date_from_days;
@@ -14,7 +15,7 @@ pub(super) const DAY: i64 = 24 * 3600 * 1_000_000_000;
 const TOLERANCE: i64 = 60 * 1_000_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Occasion {
+pub(crate) enum Occasion {
     /// The last record is that of the run that is ending.
     AfterRun,
     /// The current run has no record yet.
@@ -32,6 +33,11 @@ pub(super) enum Period {
 }
 
 impl Period {
+    /// The longer ones come later.
+    pub(super) const fn with_counts(periods: Periods) -> [(Self, u32); 3] {
+        [(Self::Week, periods.weeks), (Self::Month, periods.months), (Self::Year, periods.years)]
+    }
+
     /// Numbers the periods in UTC. A week begins on Monday.
     fn of(self, time: WallTime) -> i64 {
         let day = time.0.div_euclid(DAY);
@@ -42,6 +48,14 @@ impl Period {
             Self::Year => year,
         }
     }
+}
+
+/// A complete run from before the conversion.
+#[derive(Clone, Copy)]
+pub(super) struct OldRun {
+    pub(super) time: WallTime,
+    /// By the clock of the disk, its files have become old versions only after this time.
+    pub(super) current_at: WallTime,
 }
 
 pub(super) struct Dated<'a> {
@@ -157,6 +171,29 @@ impl<'a> Timeline<'a> {
         let mut selected = self.select(period, count.saturating_add(has_misdated.into()), |run| run.time);
         selected.extend(self.select(period, count, |run| run.record.recorded));
         selected
+    }
+
+    /// Like [`Self::last_of_periods`], but returns those of the `old` runs that no run with a tree has displaced.
+    pub(super) fn last_old_of_periods(&self, old: &[OldRun], period: Period, count: u32) -> Vec<OldRun> {
+        if count == 0 {
+            return Vec::new();
+        }
+        // `None` stands for a run with a tree.
+        let mut last_runs: BTreeMap<i64, Option<OldRun>> = BTreeMap::new();
+        for run in old {
+            let last = last_runs.entry(period.of(run.time)).or_default();
+            if last.is_none_or(|last| last.time <= run.time) {
+                *last = Some(*run);
+            }
+        }
+        for run in self.runs.iter().filter(|run| run.is_kept && run.is_complete()) {
+            // A run whose clock is in doubt displaces none.
+            if self.has_passed(run.time, 0) && period.of(run.time) == period.of(run.record.recorded) {
+                last_runs.entry(period.of(run.time)).or_default().take_if(|last| last.time <= run.time);
+            }
+        }
+        let doubtful = last_runs.split_off(&self.horizon.map_or(i64::MIN, |horizon| period.of(horizon) + 1));
+        last_runs.into_values().rev().take(count as usize).chain(doubtful.into_values()).flatten().collect()
     }
 
     fn select(&self, period: Period, count: u32, time_of: impl Fn(&Dated<'_>) -> WallTime) -> BTreeSet<u64> {

@@ -27,7 +27,7 @@ pub fn clean(home: &Home, limits: Limits, is_dry: bool) -> Result<Cleaned, Error
     let disk = home.disk()?;
     let failed = cannot("clean", &home.root);
     let (mut head, mut packs, mut records) = target::recover(&disk).map_err(&failed)?;
-    conversion::clean_old_runs(home, retention.keep, &[])?;
+    conversion::clean_old_runs_by(home, retention, &[])?;
 
     let mut stock = Stock { disk: &disk, packs: &mut packs, records: &mut records, head: &head };
     let cleaned = stock.clean_thoroughly(retention);
@@ -39,7 +39,7 @@ pub fn clean(home: &Home, limits: Limits, is_dry: bool) -> Result<Cleaned, Error
 
 fn preview(home: &Home, retention: Retention) -> Result<Cleaned, Error> {
     let disk = home.disk()?;
-    let old = conversion::preview_old_runs(home, retention.keep)?;
+    let old = conversion::preview_old_runs(home, retention)?;
     if home.stores_trees()? {
         let mut records = Records::read(&disk).map_err(home.read_error())?;
         let head = Head::read(&disk).and_then(|head| head.ok_or_else(|| encoding::invalid("head")));

@@ -53,7 +53,14 @@ impl Backup {
 
     fn plan(&self, occasion: Occasion) -> Plan {
         let head = self.records.runs().next_back().unwrap().1.root;
-        let situation = Situation { records: &self.records, head, reverted: &self.reverted, occasion, now: self.now };
+        let situation = Situation {
+            records: &self.records,
+            head,
+            reverted: &self.reverted,
+            old_period: None,
+            occasion,
+            now: self.now,
+        };
         Plan::new(&situation, self.retention)
     }
 

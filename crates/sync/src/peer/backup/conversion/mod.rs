@@ -17,5 +17,5 @@ mod steps;
 
 pub(in crate::peer) use first::first_tree;
 pub(in crate::peer) use forget::pending_forgets;
-pub(in crate::peer) use old_runs::{clean_old_runs, preview_old_runs};
+pub(in crate::peer) use old_runs::{clean_old_runs, clean_old_runs_by, preview_old_runs};
 pub(in crate::peer) use steps::convert;

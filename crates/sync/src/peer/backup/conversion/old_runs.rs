@@ -5,10 +5,12 @@ use std::io;
 
 use super::{forget, items, old_log};
 use crate::backup::catalog::{Ending, Head, Records};
+use crate::backup::expiry::{Hold, Occasion, Retention};
 use crate::backup::old_items::{self, Key, OldItem, OldItems, Role};
 use crate::folder::{Disk, FileSystem};
 use crate::merge::{RelPath, WallTime};
 use crate::peer::backup::attributes::stored;
+use crate::peer::backup::limits::Limits;
 use crate::peer::backup::runs::has_old_log;
 use crate::peer::calendar;
 use crate::peer::clock::wall_time;
@@ -16,9 +18,15 @@ use crate::peer::error::{Error, cannot};
 use crate::peer::home::Home;
 use crate::sync::Keep;
 
+/// Like [`clean_old_runs_by`], for a run, which has stored its periods.
+pub(in crate::peer) fn clean_old_runs(home: &Home, keep: Keep, paths: &[RelPath]) -> Result<(), Error> {
+    let periods = Limits::default().periods(Limits::stored(home)?);
+    clean_old_runs_by(home, Retention { keep, periods }, paths)
+}
+
 /// Expires the versions of the old format by their ages, forgets `paths` in them, and deletes the old log after the last one. Call this
 /// with the lock, before the catalog's clean-up, which collects them and applies the size limit.
-pub(in crate::peer) fn clean_old_runs(home: &Home, keep: Keep, paths: &[RelPath]) -> Result<(), Error> {
+pub(in crate::peer) fn clean_old_runs_by(home: &Home, retention: Retention, paths: &[RelPath]) -> Result<(), Error> {
     let disk = home.disk()?;
     let failed = cannot("clean", &home.root);
     old_log::finish_deletion(&disk).map_err(&failed)?;
@@ -33,25 +41,29 @@ pub(in crate::peer) fn clean_old_runs(home: &Home, keep: Keep, paths: &[RelPath]
         forget::erase(&disk, &home.read_log(false)?, &mut old.list, paths).map_err(&failed)?;
     }
 
-    let expired = old.expired(&disk, keep);
+    let keep = retention.keep;
+    let hold = old.hold(&disk, retention).map_err(&failed)?;
+    let expired = old.expired(&disk, keep, hold);
     old.list.expire(&disk, &expired).map_err(&failed)?;
     if old.list.items.is_empty() && old.is_superseded() {
         old_log::delete(&disk).map_err(&failed)?;
     } else if !expired.is_empty() {
-        stored::remove_expired(home, old.oldest_kept(&disk, keep))?;
+        let oldest_kept = old.oldest_kept(&disk, keep);
+        stored::remove_expired(home, hold.map_or(oldest_kept, |hold| hold.since.min(oldest_kept)))?;
     }
     Ok(())
 }
 
-/// Returns the list of old items that [`clean_old_runs`] would leave. Writes nothing, and also serves a backup of format 1.
-pub(in crate::peer) fn preview_old_runs(home: &Home, keep: Keep) -> Result<OldItems, Error> {
+/// Returns the list of old items that [`clean_old_runs_by`] would leave. Writes nothing, and also serves a backup of format 1.
+pub(in crate::peer) fn preview_old_runs(home: &Home, retention: Retention) -> Result<OldItems, Error> {
     if !has_old_log(home) {
         return Ok(OldItems::default());
     }
     let disk = home.disk()?;
     let old = if home.stores_trees()? { OldRuns::read(home, &disk) } else { OldRuns::of_format_1(home, &disk) };
     let mut old = old.map_err(home.read_error())?;
-    for key in old.expired(&disk, keep) {
+    let hold = old.hold(&disk, retention).map_err(home.read_error())?;
+    for key in old.expired(&disk, retention.keep, hold) {
         old.list.items.remove(&key);
     }
     Ok(old.list)
@@ -99,15 +111,27 @@ impl OldRuns {
         WallTime(now.0.saturating_sub(i64::try_from(keep.age.as_nanos()).unwrap_or(i64::MAX)))
     }
 
-    fn expired(&self, disk: &Disk, keep: Keep) -> Vec<Key> {
+    /// Returns what the periods keep. With a size of zero, they keep nothing.
+    fn hold(&self, disk: &Disk, retention: Retention) -> io::Result<Option<Hold>> {
+        if retention.keep.bytes == 0 {
+            return Ok(None);
+        }
+        let is_continuous = self.records.runs().next_back().is_some_and(|(_, run)| run.report.is_continuous);
+        let occasion = if self.is_running { Occasion::DuringRun { is_continuous } } else { Occasion::Gc };
+        Hold::read(disk, &self.records, retention.periods, occasion, wall_time())
+    }
+
+    fn expired(&self, disk: &Disk, keep: Keep, hold: Option<Hold>) -> Vec<Key> {
         let oldest_kept = self.oldest_kept(disk, keep);
         let is_zero = keep.age.is_zero() || keep.bytes == 0;
         // The catalog removes the oldest runs first, so no old version outlasts the tree of the conversion.
         let has_lost_present =
             self.records.runs().any(|(number, run)| run.ending == Ending::Found && !self.records.is_kept(number));
         let roles = BTreeMap::from(Role::ALL.map(|role| (role, role.after(&self.records, self.is_running))));
+        let is_held = |item: &OldItem| !has_lost_present && hold.is_some_and(|hold| item.since >= hold.since);
         let has_expired = |item: &OldItem| match roles[&item.role] {
             Role::Current => false,
+            Role::Plain | Role::Previous | Role::Last if is_held(item) => false,
             Role::Last => is_zero,
             Role::Plain | Role::Previous => is_zero || has_lost_present || item.since < oldest_kept,
         };

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::io;
 
 use super::items;
+use crate::backup::catalog::Records;
+use crate::backup::expiry::{Hold, Occasion};
 use crate::backup::old_items::{Key, OldItem, Role, note_expiry};
 use crate::folder::store::{item_path, remove};
 use crate::folder::{Disk, reserve};
@@ -22,7 +24,7 @@ pub(super) struct Room<'a> {
     home: &'a Home,
     disk: &'a Disk,
     present: &'a BTreeSet<ContentId>,
-    /// The versions from before this time have reached the end of `--keep`.
+    /// The versions from before this time have reached the end of `--keep`, and no period keeps them.
     oldest_kept: WallTime,
     step: u64,
 }
@@ -32,6 +34,9 @@ impl<'a> Room<'a> {
         let age = Limits::default().in_force(home)?.age;
         let trusted = calendar::trusted_time(disk).min(wall_time());
         let oldest_kept = WallTime(trusted.0.saturating_sub(i64::try_from(age.as_nanos()).unwrap_or(i64::MAX)));
+        let periods = Limits::default().periods(Limits::stored(home)?);
+        let hold = Hold::read(disk, &Records::default(), periods, Occasion::Gc, trusted).map_err(home.read_error())?;
+        let oldest_kept = hold.map_or(oldest_kept, |hold| hold.since.min(oldest_kept));
         Ok(Self { home, disk, present, oldest_kept, step: FIRST_STEP })
     }
 
