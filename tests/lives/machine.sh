@@ -51,6 +51,7 @@ PATH=$PWD:$PATH
 
 # The backup's disk and the cache are mounted inside the system. With -x, only their mount points belong to it.
 mkdir -p disk root/mnt/disk root/var/state
+mount -t tmpfs -o mode=755 tmpfs disk
 mount --bind disk root/mnt/disk
 mount -t tmpfs -o mode=755 tmpfs root/var/state
 mount -t proc proc root/proc
@@ -97,7 +98,6 @@ for night in 1 2 3; do
     for backup in /mnt/disk/backup "127.0.0.1:$PWD/remote"; do
         chroot root env HOME=/root XDG_STATE_HOME=/var/state PATH=/usr/local/bin:/usr/bin sync-peer once / --with "$backup" --send-only -x --quiet
     done
-    # The cache of the run has changed a mount point's time, which no backup can foresee.
     rsync -aHAXSx root/ "night-$night"
 done
 
@@ -107,8 +107,9 @@ for backup in "$PWD/disk/backup" "127.0.0.1:$PWD/remote"; do
     for time in $(sync-peer runs . --with "$backup" | cut -d ' ' -f 1); do
         night=$((night + 1))
         sync-peer restore restored . --with "$backup" --at "$time" --allow-setuid --owners ids --quiet >/dev/null
-        differences=$(rsync -naHAXi --checksum --delete "night-$night/" restored/ | grep -vE '^\.d\.\.t\.+ (proc|mnt/disk|var/state)/$' || :)
-        [ -z "$differences" ] || { echo "night $night of $backup differs: $differences" >&2 && exit 1; }
+        # A run writes into the disks on two of the mount points, after it has read their times.
+        differences=$(rsync -naHAXi --checksum --delete "night-$night/" restored/ | sed -E '\%^\.d\.\.t\.+ (mnt/disk|var/state)/$%d')
+        [ -z "$differences" ] || { echo "night $night of $backup differs: ${differences:0:2000}" >&2 && exit 1; }
         echo "night $night of $backup: $(find restored | wc -l) paths, no difference"
         rm -rf restored
     done
