@@ -151,9 +151,8 @@ impl<'a, D: FileSystem> Collector<'a, D> {
             self.items.whole_files().partition(|content| marks.items.contains(&file_key(*content)));
         if mutant!("sync_backup_holder_of_chunk_collected") {
             marks.chunks.clear();
-            return Ok(());
         }
-        if unmarked.is_empty() {
+        if unmarked.is_empty() || mutant!("sync_backup_holder_of_chunk_collected") {
             return Ok(());
         }
         // A forgotten file must go, so the sweep copies its needed chunks instead.

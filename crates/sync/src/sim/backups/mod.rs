@@ -8,6 +8,7 @@
 mod archive;
 mod dice;
 mod events;
+mod figures;
 mod nights;
 mod promises;
 mod snapshot;
@@ -15,20 +16,8 @@ mod user;
 
 use netbelt_sim::scenario::catch_panic;
 
+pub use figures::Figures;
 use nights::Nights;
-
-/// What the nights of a seed have done.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Figures {
-    /// The runs that succeeded although their source changed.
-    pub busy_runs: u64,
-    /// The faults that left a batch unfinished.
-    pub cut_batches: u64,
-    pub expired_runs: u64,
-    pub disk_calls: u64,
-}
-
-netbelt_sim::add_by_field!(Figures: busy_runs, cut_batches, expired_runs, disk_calls);
 
 /// A property that does not hold.
 #[derive(Debug)]

@@ -7,10 +7,10 @@ use std::time::Duration;
 use rand_chacha::rand_core::Rng;
 use rustix::io::Errno;
 
-use super::Figures;
 use super::archive::{Archive, Expirable};
 use super::dice::Dice;
 use super::events::{Events, Schedule, Side, Strike};
+use super::figures::Figures;
 use super::promises::check_exact;
 use super::snapshot::{Data, Digest, Snapshot, private_directory, private_files, user_files};
 use super::user::{User, remove_all};

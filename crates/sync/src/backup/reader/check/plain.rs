@@ -6,7 +6,7 @@ use std::sync::Mutex;
 
 use rustix::fs::FileType;
 
-use super::{Difference, Done};
+use super::findings::{Difference, Done};
 use crate::backup::catalog::{Body, DIRECTORIES, Entry, pair_up};
 use crate::backup::reader::Reader;
 use crate::backup::reader::index::stored_manifest;

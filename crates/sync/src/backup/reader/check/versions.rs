@@ -5,7 +5,7 @@ use std::collections::btree_map::{self, BTreeMap};
 use std::io;
 use std::sync::Mutex;
 
-use super::{Findings, Loss, LostVersion};
+use super::findings::{Findings, Loss, LostVersion};
 use crate::backup::catalog::{Body, Entry, Root};
 use crate::backup::reader::Reader;
 use crate::backup::tasks;
