@@ -118,27 +118,39 @@ fn every_seed_converges_without_loss_or_leak() {
     );
 }
 
-fn run_backups(seeds: impl IntoIterator<Item = u64>) -> backups::Figures {
-    let mut sum = backups::Figures::default();
-    let mut failures = Vec::new();
-    for seed in seeds {
-        match backups::run(seed) {
-            Ok(figures) => sum += figures,
-            Err(failure) if failures.is_empty() => {
-                println!("{}", failure.story.join("\n"));
-                failures.push(format!("{} (backups, seed {seed})", failure.what));
+/// Runs the seeds on all processors. Prints each failure at once, and the story of a single seed.
+fn run_backups(seeds: &[u64]) -> backups::Figures {
+    let run_share = |share: &[u64]| {
+        let mut results = Vec::new();
+        for seed in share {
+            let result = backups::run(*seed);
+            if let Err(failure) = &result {
+                if seeds.len() == 1 {
+                    println!("{}", failure.story.join("\n"));
+                }
+                println!("{} (NETBELT_SEED={seed})", failure.what);
             }
-            Err(failure) => failures.push(format!("{} (backups, seed {seed})", failure.what)),
+            results.push(result.ok());
         }
+        results
+    };
+    let threads = available_parallelism().map_or(1, NonZeroUsize::get);
+    let results: Vec<_> = std::thread::scope(|scope| {
+        let shares: Vec<_> =
+            seeds.chunks(seeds.len().div_ceil(threads)).map(|share| scope.spawn(move || run_share(share))).collect();
+        shares.into_iter().flat_map(|share| share.join().unwrap()).collect()
+    });
+    let mut sum = backups::Figures::default();
+    for figures in results {
+        sum += figures.expect("all seeds pass");
     }
-    assert!(failures.is_empty(), "{}", failures.join("\n"));
     sum
 }
 
 /// These seeds find the known bugs `sync_backup_*`, which `scripts/checks/mutants.sh` checks.
 #[test]
 fn chosen_seeds_restore_every_kept_run() {
-    assert!(run_backups([1, 20, 36]).disk_calls > 10_000, "the runs must do something");
+    assert!(run_backups(&[1, 20, 36]).disk_calls > 10_000, "the runs must do something");
 }
 
 /// `NETBELT_SEED` selects one seed, or the first of `NETBELT_SEEDS`.
@@ -149,7 +161,7 @@ fn every_seed_restores_every_kept_run() {
     let first = number("NETBELT_SEED");
     let count = number("NETBELT_SEEDS").unwrap_or(if first.is_some() { 1 } else { 2000 });
     let first = first.unwrap_or(0);
-    let sum = run_backups(first..first + count);
+    let sum = run_backups(&Vec::from_iter(first..first + count));
     println!("{count} seeds: {sum:?}");
     let least = count / 10;
     assert!(
