@@ -153,6 +153,11 @@ fn chosen_seeds_restore_every_kept_run() {
     assert!(run_backups(&[1, 20, 36]).disk_calls > 10_000, "the runs must do something");
 }
 
+#[test]
+fn damage_to_the_cache_can_show_in_a_later_round() {
+    assert!(run_backups(&[1570]).busy_runs > 0);
+}
+
 /// `NETBELT_SEED` selects one seed, or the first of `NETBELT_SEEDS`.
 #[test]
 #[ignore = "slow"]

@@ -188,6 +188,16 @@ impl Records {
             .collect()
     }
 
+    /// Makes the last line durable, if a kill has come before its second copy. Otherwise a power failure could undo a decision to expire
+    /// a run after its files were removed.
+    pub(crate) fn flush(&self, disk: &impl FileSystem) -> io::Result<()> {
+        if !self.lines.is_empty() && self.gaps[0] == Gap::None && self.gaps[1] != Gap::None {
+            let [first, _] = copies::paths(FILE);
+            disk.sync(&disk.open_to_write(&first)?)?;
+        }
+        Ok(())
+    }
+
     /// Rewrites each copy that lacks a line.
     pub(crate) fn repair(&mut self, disk: &impl FileSystem) -> io::Result<()> {
         for (copy, path) in copies::paths(FILE).iter().enumerate() {

@@ -33,7 +33,11 @@ impl Block {
 /// The cache has no intact block where its table says.
 #[derive(Debug, thiserror::Error)]
 #[error("the cache of the backup is damaged")]
-pub(super) struct Damaged;
+struct Damaged;
+
+pub(super) fn is_damage(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|cause| cause.is::<Damaged>())
+}
 
 pub(super) struct Blocks<D: BackupDisk> {
     file: Option<D::File>,
@@ -70,7 +74,7 @@ impl<D: BackupDisk> Blocks<D> {
         Block::InMemory(bytes.into())
     }
 
-    /// Fails with [`Damaged`].
+    /// Its only failure is [damage](is_damage).
     pub(super) fn read(&self, disk: &D, block: &Block) -> io::Result<Vec<u8>> {
         match *block {
             Block::Empty => Ok(Vec::new()),

@@ -60,14 +60,14 @@ impl Cache {
     }
 
     /// Drops all that is in blocks, and keeps the mount points and the held deletions.
-    pub(super) fn without_files(mut self) -> Self {
+    pub(super) fn forget_files(&mut self) {
         for node in self.view.nodes.values_mut() {
             node.items = Block::Empty;
             node.fingerprint = item::fingerprint(&[]);
             node.ctime = None;
             node.listed_with = None;
         }
-        Self { checksum: None, ..self }
+        self.checksum = None;
     }
 
     /// A failure only slows the next run down. The old file goes then, because a run that lists only some directories trusts it.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use netbelt_base::helpers::counted;
 
 use super::admission::{Admission, Omitted};
-use super::blocks::{self, Blocks, Damaged};
+use super::blocks::{self, Blocks, is_damage};
 use super::cache::Cache;
 use super::compare::{Plan, compare};
 use super::deletions::Deletions;
@@ -146,20 +146,7 @@ pub(crate) fn back_up<D: BackupDisk>(
 impl<'a, D: BackupDisk> Source<'a, D> {
     /// Walks the source, and compares it with the backup. It changes only the cache.
     pub(crate) fn open(disk: &'a D, destination: &'a dyn Destination, options: &'a Options<'a>) -> io::Result<Self> {
-        match Self::with_cache(disk, destination, options, Cache::load(disk)) {
-            Err(error) if error.get_ref().and_then(|cause| cause.downcast_ref::<Damaged>()).is_some() => {
-                Self::with_cache(disk, destination, options, Cache::load(disk).without_files())
-            }
-            opened => opened,
-        }
-    }
-
-    fn with_cache(
-        disk: &'a D,
-        destination: &'a dyn Destination,
-        options: &'a Options<'a>,
-        mut cache: Cache,
-    ) -> io::Result<Self> {
+        let mut cache = Cache::load(disk);
         let began = disk.now();
         let blocks = Blocks::open(disk, blocks::FILE, options.is_dry);
         let selection = options.changed.map_or(Selection::All, Selection::Reported);
@@ -171,10 +158,12 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         }
         cache.view = view;
         cache.copied = cache.copied.saturating_add(scan.findings.copied);
-        let top = destination.top()?;
-        let plan = compare(disk, &blocks, &mut cache.view, &scan.admission, destination, &top, true)?;
         let confirmed = options.yes_delete.unwrap_or(0);
-        Ok(Self { disk, destination, options, began, confirmed, blocks, cache, survey, scan, top, plan })
+        let top = destination.top()?;
+        let plan = Plan::default();
+        let mut source = Self { disk, destination, options, began, confirmed, blocks, cache, survey, scan, top, plan };
+        source.compare_with_top(true)?;
+        Ok(source)
     }
 
     /// Returns false if the cache was missing or damaged, so that the guard cannot recognise a half-copied source.
@@ -185,8 +174,8 @@ impl<'a, D: BackupDisk> Source<'a, D> {
     /// Walks again if any block of the cache is damaged. Call this before [`Self::inspect`], which needs all of them.
     pub(crate) fn check_cache(&mut self) -> io::Result<()> {
         if self.cache.view.nodes.values().any(|node| self.blocks.read(self.disk, &node.items).is_err()) {
-            let cache = Cache::load(self.disk).without_files();
-            *self = Self::with_cache(self.disk, self.destination, self.options, cache)?;
+            self.walk_without_cache()?;
+            self.compare(true)?;
         }
         Ok(())
     }
@@ -337,8 +326,7 @@ impl<'a, D: BackupDisk> Source<'a, D> {
             if is_done || round == MAX_ROUNDS {
                 break;
             }
-            (self.cache.view, self.scan) =
-                walk(self.disk, &self.blocks, self.options, &self.cache.view, Selection::Changed, &self.survey.rules)?;
+            self.walk(Selection::Changed)?;
             self.compare(true)?;
         }
         Ok(())
@@ -360,19 +348,41 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         Ok(())
     }
 
-    fn compare(&mut self, finds_moves: bool) -> io::Result<()> {
-        self.plan = Plan::default(); // two large plans need not be in memory at once
-        self.top = self.destination.top()?;
-        self.plan = compare(
-            self.disk,
-            &self.blocks,
-            &mut self.cache.view,
-            &self.scan.admission,
-            self.destination,
-            &self.top,
-            finds_moves,
-        )?;
+    fn walk(&mut self, selection: Selection<'_>) -> io::Result<()> {
+        (self.cache.view, self.scan) =
+            walk(self.disk, &self.blocks, self.options, &self.cache.view, selection, &self.survey.rules)?;
         Ok(())
+    }
+
+    fn walk_without_cache(&mut self) -> io::Result<()> {
+        let missing = std::mem::take(&mut self.scan.findings.missing);
+        self.cache.forget_files();
+        self.walk(Selection::All)?;
+        self.scan.findings.missing = missing;
+        Ok(())
+    }
+
+    fn compare(&mut self, finds_moves: bool) -> io::Result<()> {
+        self.top = self.destination.top()?;
+        self.compare_with_top(finds_moves)
+    }
+
+    /// Only a directory that differs has its block read, so damage to the cache can show in any round.
+    fn compare_with_top(&mut self, finds_moves: bool) -> io::Result<()> {
+        self.plan = Plan::default(); // two large plans need not be in memory at once
+        self.plan = match self.make_plan(finds_moves) {
+            Err(error) if is_damage(&error) => {
+                self.walk_without_cache()?;
+                self.make_plan(finds_moves)?
+            }
+            plan => plan?,
+        };
+        Ok(())
+    }
+
+    fn make_plan(&mut self, finds_moves: bool) -> io::Result<Plan> {
+        let Self { disk, destination, blocks, cache, scan, top, .. } = self;
+        compare(*disk, blocks, &mut cache.view, &scan.admission, *destination, top, finds_moves)
     }
 
     fn move_directories(&mut self) -> io::Result<()> {

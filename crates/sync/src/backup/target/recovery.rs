@@ -16,6 +16,7 @@ pub(crate) fn recover<D: BackupDisk>(disk: &D) -> io::Result<(Head, Packs, Recor
     let disk = &disk.for_thread();
     let mut books = Books::read(disk)?;
     make_directories(disk)?;
+    books.records.flush(disk)?;
     if books.head.running.is_some() || books.head.next.is_some() {
         // After a kill, the last pack and the head may not be durable yet.
         for directory in catalog::DIRECTORIES {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::snapshot::{Data, Digest, Item, Snapshot};
-use crate::backup::catalog::{Body, Ending, Line, Record, Root};
+use crate::backup::catalog::{Body, Ending, Line, Record, Records, Root};
 use crate::backup::reader::Reader;
 use crate::folder::WHOLE;
 use crate::merge::{ContentId, RelPath};
@@ -16,6 +16,8 @@ pub(super) struct Archive {
     runs: BTreeMap<u64, Run>,
     /// What the head may lack.
     harm: Harm,
+    /// The last run whose record a run or a recovery has flushed. A reader can see one more, which a power failure may take.
+    flushed: Option<u64>,
 }
 
 struct Run {
@@ -62,6 +64,11 @@ impl Archive {
         }
     }
 
+    /// Notes that a run or a recovery has succeeded.
+    pub(super) fn on_flushed(&mut self, records: &Records) {
+        self.flushed = records.runs().next_back().map(|(number, _)| number);
+    }
+
     pub(super) fn is_harmed(&self) -> bool {
         !self.harm.sizes.is_empty()
     }
@@ -104,6 +111,12 @@ impl Archive {
 
     /// Restores each kept run. Returns the files of the head.
     pub(super) fn check(&mut self, reader: &Reader<SimDisk>) -> Result<Snapshot, String> {
+        if let Some(last) = self.runs.last_entry()
+            && Some(*last.key()) > self.flushed
+            && !reader.records.runs().any(|(number, record)| number == *last.key() && *record == last.get().record)
+        {
+            last.remove();
+        }
         let mut restorer = Restorer::new(reader);
         for (number, record) in reader.records.kept() {
             let is_new = !self.runs.contains_key(&number);
@@ -125,7 +138,7 @@ impl Archive {
 
     /// Restores `number` with a reader that is older than the last run.
     pub(super) fn check_stale(&self, reader: &Reader<SimDisk>, number: u64) -> Result<(), String> {
-        let run = &self.runs[&number];
+        let Some(run) = self.runs.get(&number) else { return Ok(()) };
         let restored = Restorer::new(reader).restore(run.record.root, Some(number), &run.harm);
         match restored.map(|files| difference(&run.files, &files)) {
             Ok(None) => Ok(()),

@@ -309,7 +309,7 @@ impl Nights {
             self.source_calls = events.source_calls.max(1);
             self.target_calls = events.target_calls.max(self.target_calls / 2);
         }
-        self.end_faults();
+        self.end_faults(result.is_ok())?;
         if !self.is_established {
             return if is_faultless { Err(format!("liveness: the first run fails: {ending}")) } else { Ok(()) };
         }
@@ -363,9 +363,12 @@ impl Nights {
     }
 
     /// Also cuts the power of some disks, even after a success.
-    fn end_faults(&mut self) {
+    fn end_faults(&mut self, has_succeeded: bool) -> Result<(), String> {
         self.source.heal();
         self.target.heal();
+        if has_succeeded {
+            self.archive.on_flushed(&self.reader()?.records);
+        }
         // A power failure can bring garbage back until the next run that expires something.
         if self.dice.one_in(2) && self.expirable != Expirable::All {
             self.tell("the target loses power".to_owned());
@@ -375,6 +378,7 @@ impl Nights {
             self.tell("the source loses power".to_owned());
             self.source.cut_power(&mut self.dice.0);
         }
+        Ok(())
     }
 
     /// Checks what holds at all times. `previous` is the last run that had ended before this night.
@@ -412,7 +416,7 @@ impl Nights {
             let result = recover(&self.target).map(drop);
             let is_killed = self.target.has_stopped();
             self.tell(format!("a recovery with at most {calls} calls ends: {result:?}"));
-            self.end_faults();
+            self.end_faults(result.is_ok())?;
             let reader = self.check_backup(previous).map_err(|what| format!("{what}, after a recovery"))?;
             if is_killed {
                 continue;

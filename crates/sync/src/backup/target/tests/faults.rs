@@ -6,9 +6,9 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
 use super::site::{Site, TIME, directory, file, patch, symlink, upload};
-use crate::backup::catalog::Entry;
+use crate::backup::catalog::{Entry, Line, Records};
 use crate::backup::destination::{Destination, Lane, Move};
-use crate::backup::target::Target;
+use crate::backup::target::{Target, recover};
 use crate::folder::store::{MANIFESTS, item_path};
 use crate::folder::testing::{manifest, random};
 use crate::folder::{FileSystem, Store, reserve};
@@ -163,4 +163,29 @@ fn edit_that_keeps_size_and_time_is_found_by_its_ctime() {
     site.disk.damage(&path("unread"));
     site.disk.set_mtime(&path("edited"), TIME).unwrap();
     assert_eq!(Vec::from_iter(site.open().unwrap().survey().unwrap().lost), [path("edited")]);
+}
+
+#[test]
+fn recovery_flushes_the_decision_of_a_killed_expiry() {
+    let site = Site::simulated(Quirks::default());
+    site.run(|lane, _| upload(lane, "a", b"first"));
+    site.run(|lane, _| upload(lane, "a", b"second"));
+    let records = || Records::read(&site.disk).unwrap();
+    let (first_run, _) = records().runs().next().unwrap();
+    site.disk.settle();
+    let before = site.disk.backup();
+    let mut seen = 0;
+    for (calls, seed) in (0..12).flat_map(|calls| (0..8).map(move |seed| (calls, seed))) {
+        site.disk.restore(&before);
+        let mut killed = records();
+        site.disk.stop_after(calls);
+        let is_killed = killed.append(&site.disk, Line::Expired(vec![first_run])).is_err();
+        site.disk.heal();
+        if is_killed && !recover(&site.disk).unwrap().2.is_kept(first_run) {
+            seen += 1;
+            site.disk.cut_power(&mut ChaCha8Rng::seed_from_u64(seed));
+            assert!(!records().is_kept(first_run), "the run is back after {calls} calls");
+        }
+    }
+    assert!(seen > 0);
 }
