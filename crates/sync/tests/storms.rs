@@ -158,6 +158,11 @@ fn damage_to_the_cache_can_show_in_a_later_round() {
     assert!(run_backups(&[1570]).busy_runs > 0);
 }
 
+#[test]
+fn unreadable_file_that_moves_after_the_last_walk_is_named() {
+    assert!(run_backups(&[1921]).disk_calls > 1000);
+}
+
 /// `NETBELT_SEED` selects one seed, or the first of `NETBELT_SEEDS`.
 #[test]
 #[ignore = "slow"]

@@ -17,7 +17,7 @@ use super::guard::{Holds, Loss};
 use super::inspect::{Inspection, Pair};
 use super::progress::{Observer, Progress};
 use super::send::{Budget, Finished, Round, Sent};
-use super::view::View;
+use super::view::{Node, View};
 use super::walk::{Findings, Selection, Walk};
 use crate::backup::catalog::{Entry, Report};
 use crate::backup::destination::{Destination, Survey};
@@ -253,8 +253,7 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         }
 
         let Tally { mut skipped, mut unread, mut retried, refused, undeleted, .. } = tally;
-        // A file that could not be read may have been deleted since.
-        skipped.retain(|path, _| refused.contains(path) || !self.disk.status(path).is_err_and(|it| is_absent(&it)));
+        skipped.retain(|path, _| refused.contains(path) || !self.has_seen_deletion(path));
         skipped.append(&mut retried);
         skipped.extend(undeleted);
         skipped.extend(verdict.escaped.into_iter().map(|path| (path, ESCAPED.to_owned())));
@@ -293,6 +292,15 @@ impl<'a, D: BackupDisk> Source<'a, D> {
             warnings,
             ..self.outcome()
         })
+    }
+
+    /// Returns true if `path` is gone, and the last walk knows it. A file that has gone since then may have moved to a name that the run lacks.
+    fn has_seen_deletion(&self, path: &RelPath) -> bool {
+        let lacks_it = |node: &Node| {
+            self.blocks.items(self.disk, &node.items).is_ok_and(|items| items.iter().all(|it| *it.name != *path.name()))
+        };
+        self.disk.status(path).is_err_and(|error| is_absent(&error))
+            && path.parent().and_then(|parent| self.cache.view.nodes.get(&parent)).is_none_or(lacks_it)
     }
 
     fn outcome(&self) -> Outcome {
