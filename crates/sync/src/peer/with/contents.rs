@@ -33,21 +33,15 @@ struct Batch {
 }
 
 impl Batch {
-    /// Splits the piece at its blocks of zeros.
-    fn add(&mut self, mut piece: &[u8]) {
-        static EMPTY: [u8; 4096] = [0; _];
-        let is_hole = |block: &[u8]| EMPTY.starts_with(block);
-        while let Some(in_hole) = piece.chunks(EMPTY.len()).next().map(is_hole) {
-            let alike = piece.chunks(EMPTY.len()).take_while(|block| is_hole(block) == in_hole);
-            let length: usize = alike.map(<[u8]>::len).sum();
-            if in_hole {
-                self.zeros += length;
-                self.bytes.extend_from_slice(&(length as u32 | ZEROS).to_be_bytes());
+    fn add(&mut self, piece: &[u8]) {
+        for (part, is_hole) in split_at_holes(piece) {
+            if is_hole {
+                self.zeros += part.len();
+                self.bytes.extend_from_slice(&(part.len() as u32 | ZEROS).to_be_bytes());
             } else {
-                self.bytes.extend_from_slice(&(length as u32).to_be_bytes());
-                self.bytes.extend_from_slice(&piece[..length]);
+                self.bytes.extend_from_slice(&(part.len() as u32).to_be_bytes());
+                self.bytes.extend_from_slice(part);
             }
-            piece = &piece[length..];
         }
     }
 
@@ -66,6 +60,18 @@ impl Batch {
         output.count_omitted(self.zeros);
         output.write(&self.bytes).await
     }
+}
+
+/// Splits a piece at its blocks of zeros. Each part comes with true if it consists of such blocks.
+pub(super) fn split_at_holes(mut piece: &[u8]) -> impl Iterator<Item = (&[u8], bool)> {
+    static EMPTY: [u8; 4096] = [0; _];
+    let is_hole = |block: &[u8]| EMPTY.starts_with(block);
+    std::iter::from_fn(move || {
+        let in_hole = is_hole(piece.chunks(EMPTY.len()).next()?);
+        let alike = piece.chunks(EMPTY.len()).take_while(|block| is_hole(block) == in_hole);
+        let length: usize = alike.map(<[u8]>::len).sum();
+        Some((piece.split_off(..length)?, in_hole))
+    })
 }
 
 pub(super) async fn serve_from_log(
@@ -176,6 +182,6 @@ fn read_ahead(
     pass_on(batch)
 }
 
-fn warn_of(error: &io::Error) {
+pub(super) fn warn_of(error: &io::Error) {
     tracing::warn!("cannot read a file: {error}");
 }

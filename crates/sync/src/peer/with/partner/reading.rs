@@ -15,6 +15,7 @@ use crate::peer::with::error::PartnerError;
 use crate::peer::with::messages::{Form, LONG_TIMEOUT, Query, QueryError, receive_list, receive_within, send};
 use crate::peer::with::restore::{self, Outcome, Restore, RestoreOptions, Selection};
 use crate::peer::with::side::{self, Mismatch, Sides};
+use crate::peer::with::target;
 use netbelt_base::ssh::Ssh;
 
 /// The result of `verify` in the other directory.
@@ -47,9 +48,12 @@ impl Partner {
         self.check_prepared(&sides)?;
         // The owner of a backup can change its files and its lists.
         options.allows_privileges |= self.target.host.is_none() && is_roots(Path::new(&sides.there.path));
+        let local = self.target.host.is_none().then(|| target::resolve(&self.target.path)).transpose();
+        let local = local.map_err(|error| Error::System("resolve the path", error))?;
         let restore = Restore {
             root: &self.dir,
             backup_inside,
+            local: local.as_deref(),
             mode: sides.there.source_mode.or(sides.there.mode),
             is_backup: sides.there.is_backup() && !selections.iter().any(|selection| selection.reverted),
             form: Form { with_attributes: true, compresses: options.compresses && self.target.host.is_some() },

@@ -1,14 +1,15 @@
 //! `restore --with`: copies versions out of the other directory. No engine runs, so that directory learns nothing of the damage here, and
 //! this one need not be prepared.
 //!
-//! `listing` gets the versions, `owners` translates their ids, and `plan` compares them with the disk. `writer` receives the contents, and
-//! `placing` and `workers` put them into their directories. `top` treats the target directory itself.
+//! `listing` gets the versions, `owners` translates their ids, and `plan` compares them with the disk. `writer` gets the contents from the
+//! `supply`, and `placing` and `workers` put them into their directories. `top` treats the target directory itself.
 
 mod listing;
 mod node;
 mod owners;
 mod placing;
 mod plan;
+mod supply;
 mod terms;
 mod top;
 mod workers;
@@ -23,19 +24,22 @@ use tokio::io::BufReader;
 use super::compression::Decompressing;
 use super::messages::{Form, QueryError, in_thread, receive_list, send_list};
 use super::side;
+use crate::backup::reader::Reader;
 use crate::folder::attributes::Omitted;
 use crate::folder::{Disk, IgnoreRules, is_absent};
 use crate::merge::{RelPath, WallTime};
 use crate::peer::add_rules::pinned;
 use crate::peer::backup::link::Link;
 use crate::peer::changes::Item;
-use crate::peer::error::cannot;
+use crate::peer::error::{Error, cannot};
+use crate::peer::home::Home;
 use crate::peer::request::OTHER_RULES;
 use crate::peer::status::Progress;
 use listing::Listing;
 use netbelt_base::ssh::Ssh;
 pub use owners::Owners;
 use plan::{Job, Plan, Version};
+use supply::Supply;
 pub use terms::{Outcome, RestoreOptions, Selection};
 use top::Top;
 
@@ -46,6 +50,8 @@ pub(super) struct Restore<'a> {
     pub(super) root: &'a Path,
     /// The path of the backup, if `root` contains it.
     pub(super) backup_inside: Option<RelPath>,
+    /// The other directory, if it is on this machine.
+    pub(super) local: Option<&'a Path>,
     /// The permissions for `root` if the selected run has none.
     pub(super) mode: Option<u32>,
     pub(super) is_backup: bool,
@@ -69,6 +75,15 @@ fn spare(backup: &RelPath, versions: &mut Vec<Version>) -> Vec<RelPath> {
         path == backup || path.is_below(backup) || (backup.is_below(path) && !node.is_directory())
     };
     versions.extract_if(.., is_in_the_way).map(|version| version.path).collect()
+}
+
+/// Returns `None` if the directory has a log instead of trees.
+fn open_trees(root: &Path) -> Result<Option<Reader<Disk>>, Error> {
+    let home = Home::open(root)?;
+    if !home.stores_trees()? {
+        return Ok(None);
+    }
+    Reader::open(home.disk()?).map(Some).map_err(home.read_error())
 }
 
 impl Restore<'_> {
@@ -168,13 +183,17 @@ impl Restore<'_> {
         send_list(to, jobs.iter().filter_map(Job::replaced)).await?;
         let are_kept: Vec<bool> = receive_list(from).await?;
         let kept = jobs.iter().filter_map(Job::replaced).zip(are_kept).filter(|it| it.1).map(|it| it.0).collect();
-        let needed = jobs.iter().filter(|job| job.needs_content());
+        // The reader must not be older than the listing.
+        let reader = self.local.map(open_trees).transpose()?.flatten();
+        let needed = jobs.iter().filter(|job| reader.is_none() && job.needs_content());
         send_list(to, needed.map(|job| (job.node.content(), job.node.size()))).await?;
         let mut writer = writer::Writer::new(disk, jobs, times, kept, self.progress, report);
-        if self.form.compresses {
-            writer.run(&mut BufReader::with_capacity(256 << 10, Decompressing::new(from)?)).await?;
+        if let Some(reader) = reader {
+            writer.run(Supply::Local(Arc::new(reader))).await?;
+        } else if self.form.compresses {
+            writer.run(Supply::Stream(&mut BufReader::with_capacity(256 << 10, Decompressing::new(from)?))).await?;
         } else {
-            writer.run(from).await?;
+            writer.run(Supply::Stream(from)).await?;
         }
         Ok(writer.finish().map_err(cannot("flush", self.root))?)
     }

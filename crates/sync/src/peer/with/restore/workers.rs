@@ -9,6 +9,7 @@
 //! It gets no items of a read-only directory. It could create its temporary entry while the first thread has made that writable, and then
 //! neither rename nor remove it.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
@@ -18,9 +19,10 @@ use std::thread::JoinHandle;
 use super::node::Node;
 use super::placing::{Directory, finish, name, remove_temporary};
 use super::plan::{Job, Method};
+use super::supply::Share;
 use crate::folder::attributes::{Omitted, Wanted};
 use crate::folder::staging::{Staging, write_sparse};
-use crate::folder::{BackupDisk, Disk, FileSystem, Hasher};
+use crate::folder::{BackupDisk, Disk, FileSystem};
 use crate::merge::RelPath;
 use netbelt_base::threads;
 
@@ -93,8 +95,6 @@ pub(super) struct Batch {
     /// The numbers of the jobs of each item.
     items: Vec<Range<usize>>,
     pub(super) numbers: Range<usize>,
-    /// One for each job. The caller adds them.
-    pub(super) contents: Vec<Vec<u8>>,
 }
 
 impl Batch {
@@ -119,11 +119,20 @@ impl Batch {
             }
         }
         let numbers = start..start + size.jobs;
-        (size.jobs >= MIN_JOBS || size.reaches(ENOUGH)).then_some(Self { items, numbers, contents: Vec::new() })
+        (size.jobs >= MIN_JOBS || size.reaches(ENOUGH)).then_some(Self { items, numbers })
     }
+}
 
-    pub(super) fn content(&self, number: usize) -> &[u8] {
-        &self.contents[number - self.numbers.start]
+/// A batch with its contents.
+pub(super) struct Load {
+    pub(super) batch: Batch,
+    pub(super) share: Share,
+}
+
+impl Load {
+    /// Returns `None` if the content is missing or damaged.
+    pub(super) fn content(&self, number: usize, job: &Job) -> io::Result<Option<Cow<'_, [u8]>>> {
+        self.share.content(number - self.batch.numbers.start, job)
     }
 }
 
@@ -132,7 +141,7 @@ type Written = io::Result<BTreeSet<Omitted>>;
 
 /// A batch that is being written. Dropping it waits for the thread, so that no temporary entry remains.
 pub(super) struct Worker {
-    pub(super) batch: Arc<Batch>,
+    pub(super) load: Arc<Load>,
     pub(super) temp: RelPath,
     /// That of the batch's directory.
     pub(super) device: u64,
@@ -141,16 +150,16 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    pub(super) fn start(directory: &Directory<'_>, temp: RelPath, jobs: &Arc<[Job]>, batch: Batch) -> Self {
-        let batch = Arc::new(batch);
+    pub(super) fn start(directory: &Directory<'_>, temp: RelPath, jobs: &Arc<[Job]>, load: Load) -> Self {
+        let load = Arc::new(load);
         let task = Task {
             directory: directory.disk.for_thread(),
             temp: temp.clone(),
             jobs: Arc::clone(jobs),
-            batch: Arc::clone(&batch),
+            load: Arc::clone(&load),
         };
         let thread = threads::spawn("restore", move || task.run()).ok();
-        Self { batch, temp, device: directory.device, thread }
+        Self { load, temp, device: directory.device, thread }
     }
 
     pub(super) fn is_finished(&self) -> bool {
@@ -161,7 +170,7 @@ impl Worker {
     pub(super) fn finish(&mut self) -> Vec<(usize, Option<Written>)> {
         let results = self.thread.take().and_then(|thread| thread.join().ok());
         let mut results = results.unwrap_or_default().into_iter();
-        self.batch.numbers.clone().map(|number| (number, results.next().flatten())).collect()
+        self.load.batch.numbers.clone().map(|number| (number, results.next().flatten())).collect()
     }
 }
 
@@ -176,13 +185,13 @@ struct Task {
     directory: Disk,
     temp: RelPath,
     jobs: Arc<[Job]>,
-    batch: Arc<Batch>,
+    load: Arc<Load>,
 }
 
 impl Task {
     fn run(self) -> Vec<Option<Written>> {
-        let mut results = Vec::with_capacity(self.batch.numbers.len());
-        for item in &self.batch.items {
+        let mut results = Vec::with_capacity(self.load.batch.numbers.len());
+        for item in &self.load.batch.items {
             let written = if self.jobs[item.start].node.is_directory() {
                 self.write_directory(item.clone())
             } else {
@@ -198,23 +207,15 @@ impl Task {
         results
     }
 
-    fn verified_content(&self, number: usize) -> io::Result<&[u8]> {
-        let node = &self.jobs[number].node;
-        let bytes = self.batch.content(number);
-        let mut hasher = Hasher::new(node.size());
-        hasher.update(bytes);
-        if hasher.finish().map(|manifest| manifest.content()) == node.content() {
-            Ok(bytes)
-        } else {
-            Err(io::ErrorKind::InvalidData.into())
-        }
+    fn verified_content(&self, number: usize) -> io::Result<Cow<'_, [u8]>> {
+        self.load.content(number, &self.jobs[number])?.ok_or_else(|| io::ErrorKind::InvalidData.into())
     }
 
     fn write_file(&self, number: usize) -> io::Result<BTreeSet<Omitted>> {
         let job = &self.jobs[number];
         let bytes = self.verified_content(number)?;
         let file = self.directory.create(&self.temp)?;
-        write_sparse(&file, bytes)?;
+        write_sparse(&file, &bytes)?;
         let omitted = finish(&self.directory, &file, job.metadata())?;
         self.directory.rename_new(&self.temp, &name(job.path.name())?)?;
         Ok(omitted)
@@ -245,7 +246,7 @@ impl Task {
             match &job.node {
                 Node::File { .. } => {
                     let bytes = self.verified_content(numbers.start + position)?;
-                    omitted[position] = staging.write_file(name, bytes, job.metadata())?;
+                    omitted[position] = staging.write_file(name, &bytes, job.metadata())?;
                 }
                 Node::Directory { .. } => {
                     staging.enter(name)?;

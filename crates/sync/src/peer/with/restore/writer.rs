@@ -1,22 +1,20 @@
-//! Receives the contents of a restore, and reports its jobs in their order.
+//! Does the jobs of a restore, and reports them in their order.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
 
-use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::time::timeout;
-
 use super::node::Node;
 use super::placing::{Directory, FIRST_WORKER, Temporary, temporary_name};
 use super::plan::{Job, Method};
+use super::supply::Supply;
 use super::terms::Outcome;
-use super::workers::{Batch, Worker};
+use super::workers::{Batch, Load, Worker};
 use crate::folder::attributes::Omitted;
-use crate::folder::{BackupDisk, Disk, FileSystem, Hasher, Kind, MAX_CHUNK, is_absent};
+use crate::folder::{BackupDisk, Disk, FileSystem, Kind, is_absent};
 use crate::merge::{ContentId, RelPath, WallTime};
 use crate::peer::status::{Amount, Progress};
-use crate::peer::with::messages::{LONG_TIMEOUT, ZEROS};
+use crate::peer::with::contents::warn_of;
 use crate::sync::Flush;
 
 const LACKING: &str =
@@ -86,7 +84,7 @@ impl<'a, O: FnMut(&RelPath, Outcome)> Writer<'a, O> {
         }
     }
 
-    pub(super) async fn run(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<()> {
+    pub(super) async fn run(&mut self, mut supply: Supply<'_>) -> io::Result<()> {
         let jobs = self.jobs;
         self.advance(0, 0);
         // The directories without leftovers.
@@ -110,12 +108,12 @@ impl<'a, O: FnMut(&RelPath, Outcome)> Writer<'a, O> {
                     && let Some(batch) = Batch::starting_at(jobs, number, &parent, !directory.may_lose_setgid)
                 {
                     number = batch.numbers.end;
-                    self.hand_over(from, directory, batch).await?;
+                    self.hand_over(&mut supply, directory, batch).await?;
                 } else {
                     if job.found.is_none() && job.node.is_directory() {
                         clean.insert(job.path.clone());
                     }
-                    self.place(from, &directory, number, true).await?;
+                    self.place(&directory, number, true, async |take| supply.read(job, take).await).await?;
                     number += 1;
                 }
             }
@@ -134,46 +132,36 @@ impl<'a, O: FnMut(&RelPath, Outcome)> Writer<'a, O> {
         }
     }
 
-    /// Receives the contents of `batch`, and starts a worker for it.
-    async fn hand_over(
-        &mut self,
-        from: &mut (impl AsyncRead + Unpin),
-        directory: &Directory<'_>,
-        mut batch: Batch,
-    ) -> io::Result<()> {
+    /// Gets the contents of `batch`, and starts a worker for it.
+    async fn hand_over(&mut self, supply: &mut Supply<'_>, directory: &Directory<'_>, batch: Batch) -> io::Result<()> {
         let jobs = self.jobs;
-        for job in &jobs[batch.numbers.clone()] {
-            let mut content = Vec::new();
-            if job.needs_content() {
-                let size = job.node.size();
-                content.reserve_exact(size as usize);
-                while read_piece(from, size - content.len() as u64, &mut content).await? {}
-                self.advance(1, size);
-            }
-            batch.contents.push(content);
+        let of_batch = &jobs[batch.numbers.clone()];
+        let share = supply.share(of_batch).await?;
+        for job in of_batch.iter().filter(|job| job.needs_content()) {
+            self.advance(1, job.node.size());
         }
         if self.workers.len() >= self.max_workers {
             self.collect_oldest().await?;
         }
         let temp = temporary_name(FIRST_WORKER + batch.numbers.start);
-        self.workers.push_back(Worker::start(directory, temp, jobs, batch));
+        self.workers.push_back(Worker::start(directory, temp, jobs, Load { batch, share }));
         Ok(())
     }
 
-    /// `is_arriving` is false for a content that was received before.
+    /// `read` is like [`Supply::read`]. `is_arriving` is false for a content that was counted before.
     async fn place(
         &mut self,
-        from: &mut (impl AsyncRead + Unpin),
         directory: &io::Result<Directory<'_>>,
         number: usize,
         is_arriving: bool,
+        read: impl AsyncFnOnce(&mut dyn FnMut(&[u8])) -> io::Result<bool>,
     ) -> io::Result<()> {
         let job = &self.jobs[number];
         let mut temp = directory.as_ref().map(Temporary::new).map_err(|error| io::Error::other(error.to_string()));
         if job.needs_content() {
-            let share = u64::from(is_arriving);
-            temp = download(from, temp, job, |bytes| self.advance(0, share * bytes)).await?;
-            self.advance(share, 0);
+            let weight = u64::from(is_arriving);
+            temp = fill(temp, job, read, |bytes| self.advance(0, weight * bytes)).await?;
+            self.advance(weight, 0);
         }
         let done = temp.and_then(|temp| self.finish_job(temp, number));
         self.results.insert(number, done);
@@ -233,9 +221,11 @@ impl<'a, O: FnMut(&RelPath, Outcome)> Writer<'a, O> {
                 directory.remove(&worker.temp);
             }
             for &number in siblings {
-                let content = worker.batch.content(number);
-                let pieces = [&(content.len() as u32).to_be_bytes()[..], content, &[0; 4]].concat();
-                self.place(&mut &pieces[..], &directory, number, false).await?;
+                let read = async |take: &mut dyn FnMut(&[u8])| {
+                    let content = worker.load.content(number, &jobs[number]).inspect_err(warn_of).ok().flatten();
+                    Ok(content.map(|bytes| take(&bytes)).is_some())
+                };
+                self.place(&directory, number, false, read).await?;
             }
         }
         Ok(())
@@ -298,52 +288,34 @@ impl<O: FnMut(&RelPath, Outcome)> Drop for Writer<'_, O> {
     }
 }
 
-/// Appends the next piece of a content, of which `left` bytes remain, to `bytes`. Returns false at its end.
-async fn read_piece(from: &mut (impl AsyncRead + Unpin), left: u64, bytes: &mut Vec<u8>) -> io::Result<bool> {
-    let read = async {
-        let head @ 1.. = from.read_u32().await? else { return Ok(false) };
-        let length = head & !ZEROS;
-        if !(1..=MAX_CHUNK).contains(&length) || u64::from(length) > left {
-            return Err(io::ErrorKind::InvalidData.into());
-        }
-        let start = bytes.len();
-        bytes.resize(start + length as usize, 0);
-        if head & ZEROS == 0 {
-            from.read_exact(&mut bytes[start..]).await?;
-        }
-        Ok(true)
-    };
-    timeout(LONG_TIMEOUT, read).await?
-}
-
-/// Reads one content to its end, even if it cannot be written. The outer error is that of the connection.
-async fn download<'a>(
-    from: &mut (impl AsyncRead + Unpin),
+/// Reads one content to its end, even if it cannot be written. The outer error is that of `read`.
+async fn fill<'a>(
     temp: io::Result<Temporary<'a>>,
     job: &Job,
+    read: impl AsyncFnOnce(&mut dyn FnMut(&[u8])) -> io::Result<bool>,
     mut on_bytes: impl FnMut(u64),
 ) -> io::Result<io::Result<Temporary<'a>>> {
-    let Node::File { content, size, .. } = job.node else { return Ok(temp) };
     let mut open = temp.and_then(|mut temp| Ok((temp.create()?, temp)));
-    let mut hasher = Hasher::new(size);
-    let mut piece = Vec::new();
     let mut offset = 0;
     let mut ends_in_hole = false;
-    while read_piece(from, size - offset, &mut piece).await? {
-        hasher.update(&piece);
+    let mut write = |piece: &[u8]| {
         ends_in_hole = piece.iter().all(|byte| *byte == 0);
-        if !ends_in_hole {
-            open = open
-                .and_then(|(file, temp)| temp.directory.disk.write_at(&file, &piece, offset).map(|()| (file, temp)));
+        if !ends_in_hole
+            && let Ok((file, temp)) = &open
+            && let Err(error) = temp.directory.disk.write_at(file, piece, offset)
+        {
+            open = Err(error);
         }
         offset += piece.len() as u64;
         on_bytes(piece.len() as u64);
-        piece.clear();
-    }
+    };
+    let is_intact = read(&mut write).await?;
     Ok(open.and_then(|(file, mut temp)| {
-        hasher.finish().filter(|manifest| manifest.content() == content).ok_or_else(|| io::Error::other(LACKING))?;
+        if !is_intact {
+            return Err(io::Error::other(LACKING));
+        }
         if ends_in_hole {
-            temp.directory.disk.set_len(&file, size)?;
+            temp.directory.disk.set_len(&file, job.node.size())?;
         }
         temp.finish(&file, job).map(|()| temp)
     }))
