@@ -197,8 +197,8 @@ def ssh(options: argparse.Namespace) -> None:
         compare(
             "10,000 new files over ssh",
             options.rounds,
-            lambda: back_up("source", "bench:ours"),
-            lambda: rsync("source", "bench:theirs"),
+            lambda: back_up("source", f"bench:{Path.cwd()}/ours"),
+            lambda: rsync("source", f"bench:{Path.cwd()}/theirs"),
             lambda _: remove("ours", "theirs", "state"),
         )
     run("diff", "-r", "--exclude=.sync", "source", "ours")
