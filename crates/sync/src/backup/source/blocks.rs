@@ -1,5 +1,6 @@
 //! The file `items` of the cache, which has a block of bytes for each directory. So a run needs little memory, however many files it has.
 
+use std::error::Error;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -36,7 +37,7 @@ impl Block {
 struct Damaged;
 
 pub(super) fn is_damage(error: &io::Error) -> bool {
-    error.get_ref().is_some_and(|cause| cause.is::<Damaged>())
+    error.get_ref().is_some_and(<dyn Error + Send + Sync>::is::<Damaged>)
 }
 
 pub(super) struct Blocks<D: BackupDisk> {
