@@ -23,6 +23,7 @@ pub(crate) mod electors;
 mod environment;
 pub(crate) mod fault_injector;
 pub(crate) mod http;
+pub(crate) mod limits;
 pub(crate) mod mount;
 pub(crate) mod net;
 mod record;

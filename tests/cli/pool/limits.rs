@@ -1,12 +1,8 @@
 //! Tests behaviour under low limits on open files, processes and threads.
 
-use std::collections::HashSet;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
-use std::os::unix::process::CommandExt;
-use std::sync::atomic::{AtomicU32, Ordering};
-
 use super::*;
-use crate::common::{Process, copy_program, executable, run};
+use crate::common::limits::{idle_user, limited_to};
+use crate::common::{Process, executable, run};
 
 /// Runs `worker-pool` after the `ulimit` command in `limits`. Asserts that every job succeeds and is logged once. The jobs only sleep.
 fn assert_all_jobs_run(limits: &str, jobs: u32, workers: &str, seconds: f32) -> ProcessResult {
@@ -89,39 +85,6 @@ fn jobs_do_not_inherit_raised_open_file_limit() {
         assert_eq!(result.stderr, "", "there is a place for all");
         assert!(lines.all(|limit| limit == soft.to_string()), "{}", result.stdout);
     }
-}
-
-/// Returns the id of a user that has no processes. The kernel limits processes per user, so each test needs its own user.
-fn idle_user() -> u32 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let owner = |entry: std::io::Result<fs::DirEntry>| Some(entry.ok()?.metadata().ok()?.uid());
-    let busy: HashSet<_> = fs::read_dir(system::proc("")).into_iter().flatten().filter_map(owner).collect();
-    // Concurrent test programs start their search at different user ids.
-    let start = std::process::id().wrapping_mul(97);
-    let mut users =
-        std::iter::repeat_with(|| 20_000 + start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % 40_000);
-    users.find(|user| !busy.contains(user)).expect("there is always another one")
-}
-
-/// Returns a command that runs `tool` as `user`, with `processes` as the process limit. Returns `None` unless the test runs as root.
-fn limited_to(processes: u32, user: u32, dir: &Path, tool: &str) -> Option<Command> {
-    if !system::has_linux_kernel("prlimit") || !crate::common::can_run_temporary_programs() {
-        return None;
-    }
-    if !rustix::process::geteuid().is_root() {
-        crate::common::skip("root");
-        return None;
-    }
-    // Copy the binary, because `user` may have no access to the build directory.
-    let copy = dir.join(tool);
-    if !copy.exists() {
-        let binary = Path::new(executable(tool));
-        copy_program(binary, &copy);
-        fs::set_permissions(dir, fs::Permissions::from_mode(0o777)).unwrap();
-    }
-    let mut command = Command::new("prlimit");
-    command.arg(format!("--nproc={processes}")).arg("--").arg(copy).current_dir(dir).uid(user).gid(user);
-    Some(command)
 }
 
 #[test]

@@ -203,8 +203,12 @@ fn restore_from_a_host_omits_holes_and_compresses_only_with_the_option() {
 fn intact_file_is_restored_although_its_twin_is_damaged() {
     let site = Site::new();
     site.shell("mkdir a; seq 9 | tee a/small1 >a/small2; seq 30000 | tee a/large1 >a/large2");
-    site.run("once a --with ./b --send-only").expect(0);
-    site.shell("for name in small2 large2; do echo x | dd of=b/$name conv=notrunc; touch -r a/$name b/$name; done");
-    site.run("restore c . --with ./b").expect(0);
-    site.shell("diff -r a c");
+    site.run("once a --with host:b --send-only").expect(0);
+    site.shell(
+        "for name in small2 large2; do echo x | dd of=host/b/$name conv=notrunc; touch -r a/$name host/b/$name; done",
+    );
+    for (out, backup) in [("near", "host/b"), ("far", "host:b")] {
+        site.run(&format!("restore {out} . --with {backup}")).expect(0);
+        site.shell(&format!("diff -r a {out}"));
+    }
 }

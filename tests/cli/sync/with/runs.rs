@@ -1,6 +1,7 @@
 //! The runs of a backup, and what `restore` and `verify` read.
 
 use super::*;
+use crate::common::limits::{idle_user, limited_to};
 use crate::common::mount::Mount;
 
 #[test]
@@ -59,21 +60,62 @@ fn verify_finds_damaged_and_missing_old_versions() {
     }
 }
 
-/// A second thread writes such files.
+/// Other threads write the small files. They read a local backup themselves, and get a remote one's contents from the first thread.
 #[test]
 fn restore_of_many_small_files_reports_each_in_order() {
     let site = Site::new();
     site.shell("mkdir -p docs/a docs/tight docs/z; for d in a tight z; do for n in $(seq 10 59); do echo $d$n >docs/$d/$n; done; done");
-    site.shell(": >docs/a/11; seq 30000 >docs/z/40; chmod 555 docs/tight");
+    site.shell(": >docs/a/11; seq 30000 >docs/z/40; seq 200000 >docs/large; chmod 555 docs/tight");
+    site.run("once docs --with host:b --send-only").expect(0);
+    site.shell("printf x 1<>host/b/a/30; truncate -s 1000000 host/b/large");
+    for (out, backup) in [("near", "host/b"), ("far", "host:b")] {
+        site.shell(&format!("mkdir -p {out}/z; : >{out}/z/.sync-peer-restore.2.tmp~; echo other >{out}/z/58"));
+        let restored = site.run(&format!("restore {out} . --with {backup}"));
+        let restored = restored.expect(1).expect_stderr(&["a/30", "large", "damaged"]);
+        let paths = Vec::from_iter(restored.stdout.lines().filter(|line| line.contains('/')));
+        assert!(paths.len() >= 149 && paths.is_sorted(), "{paths:?}");
+        assert_eq!(site.path(out).join("tight").metadata().unwrap().mode() & 0o777, 0o555);
+        let differences = site.shell(&format!("diff -r docs {out} || true; chmod 755 {out}/tight"));
+        assert_eq!(differences, format!("Only in docs/a: 30 Only in docs: large Only in {out}/z: 58.orig"));
+    }
+    site.shell("chmod 755 docs/tight host/b/tight");
+}
+
+#[test]
+fn local_restore_keeps_the_holes_between_data() {
+    let site = Site::new();
+    site.shell(
+        "mkdir docs; for block in $(seq 0 64 1024); do echo $block | dd of=docs/sparse bs=4096 seek=$block; done",
+    );
     site.back_up("");
-    site.shell("mkdir -p out/z; : >out/z/.sync-peer-restore.2.tmp~; echo other >out/z/58");
-    site.shell("printf x 1<>b/a/30");
-    let restored = site.run("restore out . --with b").expect(1).expect_stderr(&["a/30", "damaged"]);
-    let paths = Vec::from_iter(restored.stdout.lines().filter(|line| line.contains('/')));
-    assert!(paths.len() >= 149 && paths.is_sorted(), "{paths:?}");
-    assert_eq!(site.path("out/tight").metadata().unwrap().mode() & 0o777, 0o555);
-    let differences = site.shell("diff -r docs out || true; chmod 755 docs/tight b/tight out/tight");
-    assert_eq!(differences, "Only in docs/a: 30 Only in out/z: 58.orig");
+    site.run("restore out . --with b").expect(0);
+    site.shell("cmp docs/sparse out/sparse");
+    let [original, restored] = ["docs/sparse", "out/sparse"].map(|path| site.path(path).metadata().unwrap().blocks());
+    assert!(restored <= original + (2 << 20) / 512, "{restored} blocks instead of {original}");
+}
+
+#[test]
+fn local_restore_that_has_begun_needs_no_further_thread() {
+    let site = Site::new();
+    site.shell(
+        "for d in a b c d; do mkdir -p docs/$d; (cd docs/$d; seq 300 | split -l 1); done; seq 300000 >docs/large",
+    );
+    site.back_up("");
+    let mut successes = 0;
+    for processes in 2..=9 {
+        let user = idle_user();
+        let Some(mut command) = limited_to(processes, user, site.0.path(), "sync-peer") else { return };
+        site.shell(&format!("rm -rf out; mkdir out; chown -R {user} b out"));
+        command.args(["restore", "out", ".", "--with", "b"]);
+        let result = crate::common::run(command);
+        if site.shell("ls out").is_empty() {
+            assert_ne!(result.code, Some(0));
+        } else {
+            assert_eq!(site.shell("diff -r docs out || true"), "", "{processes} processes: {result:?}");
+            successes += 1;
+        }
+    }
+    assert!(successes >= 3, "{successes}");
 }
 
 #[test]

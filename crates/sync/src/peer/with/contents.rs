@@ -182,6 +182,6 @@ fn read_ahead(
     pass_on(batch)
 }
 
-pub(super) fn warn_of(error: &io::Error) {
+fn warn_of(error: &io::Error) {
     tracing::warn!("cannot read a file: {error}");
 }

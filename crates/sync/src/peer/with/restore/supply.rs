@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::io;
 use std::sync::Arc;
+use std::thread::JoinHandle;
 
 use netbelt_base::threads;
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -13,9 +14,11 @@ use super::node::Node;
 use super::plan::Job;
 use crate::backup::reader::Reader;
 use crate::folder::{Disk, Hasher, MAX_CHUNK};
-use crate::peer::with::contents::{split_at_holes, warn_of};
+use crate::peer::with::contents::split_at_holes;
 use crate::peer::with::messages::{LONG_TIMEOUT, ZEROS};
 
+const LACKING: &str =
+    "this version has expired in the other directory, or never arrived, or is damaged: try another --at";
 /// A larger file of a local backup is read on another thread, while this one writes it and can react to a signal.
 const MAX_DIRECT_BYTES: u64 = 1 << 20;
 const PIECES_AHEAD: usize = 8;
@@ -50,23 +53,22 @@ impl Supply<'_> {
         Ok(Share::Received(contents))
     }
 
-    /// Passes the content of the next job to `take`, with its holes as pieces of their own. Returns false if it is missing or damaged.
-    pub(super) async fn read(&mut self, job: &Job, take: &mut dyn FnMut(&[u8])) -> io::Result<bool> {
-        match self {
-            Self::Stream(from) => receive(from, &job.node, take).await,
-            Self::Local(reader) => {
-                let mut take = |piece: &[u8]| split_at_holes(piece).for_each(|(part, _)| take(part));
-                if job.node.size() > MAX_DIRECT_BYTES {
-                    return read_ahead(reader, job, take).await;
-                }
-                tokio::task::coop::consume_budget().await;
-                let is_intact = read_local(reader, job, &mut |piece| {
-                    take(piece);
-                    Ok(())
-                });
-                Ok(is_intact.inspect_err(warn_of).unwrap_or(false))
-            }
+    /// Passes the content of the next job to `take`, with its holes as pieces of their own. The outer error is that of the connection.
+    /// After the inner one, the caller must discard the pieces.
+    pub(super) async fn read(&mut self, job: &Job, take: &mut dyn FnMut(&[u8])) -> io::Result<io::Result<()>> {
+        let reader = match self {
+            Self::Stream(from) => return receive(from, &job.node, take).await,
+            Self::Local(reader) => reader,
+        };
+        let take = |piece: &[u8]| split_at_holes(piece).for_each(|(part, _)| take(part));
+        // The workers may have taken all threads that the system allows.
+        if job.node.size() > MAX_DIRECT_BYTES
+            && let Ok(ahead) = ReadAhead::start(reader, job)
+        {
+            return Ok(ahead.pass_on(take).await);
         }
+        tokio::task::coop::consume_budget().await;
+        Ok(read_local(reader, job, take))
     }
 }
 
@@ -77,54 +79,74 @@ pub(super) enum Share {
 }
 
 impl Share {
-    /// Returns the content of `job`, which has this `position` in the share, unless it is missing or damaged.
-    pub(super) fn content(&self, position: usize, job: &Job) -> io::Result<Option<Cow<'_, [u8]>>> {
+    /// Returns the content of `job`, which has this `position` in the share.
+    pub(super) fn content(&self, position: usize, job: &Job) -> io::Result<Cow<'_, [u8]>> {
         match self {
             Self::Received(contents) => {
                 let bytes = &contents[position];
                 let mut hasher = Hasher::new(job.node.size());
                 hasher.update(bytes);
-                Ok(is_content_of(&job.node, hasher).then_some(bytes.into()))
+                verify(&job.node, hasher).map(|()| bytes.into())
             }
             Self::Local(reader) => {
                 let mut bytes = Vec::with_capacity(job.node.size() as usize);
-                let is_intact = read_local(reader, job, &mut |piece| {
-                    bytes.extend_from_slice(piece);
-                    Ok(())
-                })?;
-                Ok(is_intact.then_some(bytes.into()))
+                read_local(reader, job, |piece| bytes.extend_from_slice(piece))?;
+                Ok(bytes.into())
             }
         }
     }
 }
 
-fn is_content_of(node: &Node, hasher: Hasher) -> bool {
-    hasher.finish().map(|manifest| manifest.content()) == node.content()
+/// A thread that reads one content of a local backup. It ends when this is dropped.
+struct ReadAhead {
+    pieces: mpsc::Receiver<Vec<u8>>,
+    thread: JoinHandle<io::Result<bool>>,
 }
 
-fn read_local(reader: &Reader<Disk>, job: &Job, take: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<bool> {
-    let content = job.node.content().expect("the job needs a content");
-    reader.read(&job.path, content, job.node.size(), take)
-}
-
-async fn read_ahead(reader: &Arc<Reader<Disk>>, job: &Job, mut take: impl FnMut(&[u8])) -> io::Result<bool> {
-    let (sender, mut pieces) = mpsc::channel(PIECES_AHEAD);
-    let reader = Arc::clone(reader);
-    let path = job.path.clone();
-    let content = job.node.content().expect("the job needs a content");
-    let size = job.node.size();
-    let thread = threads::spawn("read", move || {
-        let mut pass_on = |piece: &[u8]| sender.blocking_send(piece.to_vec()).map_err(io::Error::other);
-        reader.read(&path, content, size, &mut pass_on)
-    })?;
-    while let Some(piece) = pieces.recv().await {
-        take(&piece);
+impl ReadAhead {
+    fn start(reader: &Arc<Reader<Disk>>, job: &Job) -> io::Result<Self> {
+        let (sender, pieces) = mpsc::channel(PIECES_AHEAD);
+        let reader = Arc::clone(reader);
+        let path = job.path.clone();
+        let content = job.node.content().expect("the job needs a content");
+        let size = job.node.size();
+        let thread = threads::spawn("read", move || {
+            let mut pass_on = |piece: &[u8]| sender.blocking_send(piece.to_vec()).map_err(io::Error::other);
+            reader.read(&path, content, size, &mut pass_on)
+        })?;
+        Ok(Self { pieces, thread })
     }
-    let is_intact = thread.join().map_err(|_| io::Error::other("its thread has panicked"))?;
-    Ok(is_intact.inspect_err(warn_of).unwrap_or(false))
+
+    async fn pass_on(mut self, mut take: impl FnMut(&[u8])) -> io::Result<()> {
+        while let Some(piece) = self.pieces.recv().await {
+            take(&piece);
+        }
+        require_intact(self.thread.join().map_err(|_| io::Error::other("its thread has panicked"))??)
+    }
 }
 
-async fn receive(from: &mut (impl AsyncRead + Unpin), node: &Node, take: &mut dyn FnMut(&[u8])) -> io::Result<bool> {
+fn read_local(reader: &Reader<Disk>, job: &Job, mut take: impl FnMut(&[u8])) -> io::Result<()> {
+    let content = job.node.content().expect("the job needs a content");
+    let mut take = |piece: &[u8]| {
+        take(piece);
+        Ok(())
+    };
+    require_intact(reader.read(&job.path, content, job.node.size(), &mut take)?)
+}
+
+fn verify(node: &Node, hasher: Hasher) -> io::Result<()> {
+    require_intact(hasher.finish().map(|manifest| manifest.content()) == node.content())
+}
+
+fn require_intact(is_intact: bool) -> io::Result<()> {
+    if is_intact { Ok(()) } else { Err(io::Error::other(LACKING)) }
+}
+
+async fn receive(
+    from: &mut (impl AsyncRead + Unpin),
+    node: &Node,
+    take: &mut dyn FnMut(&[u8]),
+) -> io::Result<io::Result<()>> {
     let mut left = node.size();
     let mut hasher = Hasher::new(left);
     let mut piece = Vec::new();
@@ -134,7 +156,7 @@ async fn receive(from: &mut (impl AsyncRead + Unpin), node: &Node, take: &mut dy
         left -= piece.len() as u64;
         piece.clear();
     }
-    Ok(is_content_of(node, hasher))
+    Ok(verify(node, hasher))
 }
 
 /// Appends the next piece of a content, of which `left` bytes remain, to `bytes`. Returns false at its end.

@@ -130,8 +130,7 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// Returns `None` if the content is missing or damaged.
-    pub(super) fn content(&self, number: usize, job: &Job) -> io::Result<Option<Cow<'_, [u8]>>> {
+    pub(super) fn content(&self, number: usize, job: &Job) -> io::Result<Cow<'_, [u8]>> {
         self.share.content(number - self.batch.numbers.start, job)
     }
 }
@@ -207,13 +206,9 @@ impl Task {
         results
     }
 
-    fn verified_content(&self, number: usize) -> io::Result<Cow<'_, [u8]>> {
-        self.load.content(number, &self.jobs[number])?.ok_or_else(|| io::ErrorKind::InvalidData.into())
-    }
-
     fn write_file(&self, number: usize) -> io::Result<BTreeSet<Omitted>> {
         let job = &self.jobs[number];
-        let bytes = self.verified_content(number)?;
+        let bytes = self.load.content(number, job)?;
         let file = self.directory.create(&self.temp)?;
         write_sparse(&file, &bytes)?;
         let omitted = finish(&self.directory, &file, job.metadata())?;
@@ -245,7 +240,7 @@ impl Task {
             let name = job.path.name();
             match &job.node {
                 Node::File { .. } => {
-                    let bytes = self.verified_content(numbers.start + position)?;
+                    let bytes = self.load.content(numbers.start + position, job)?;
                     omitted[position] = staging.write_file(name, &bytes, job.metadata())?;
                 }
                 Node::Directory { .. } => {

@@ -14,11 +14,7 @@ use crate::folder::attributes::Omitted;
 use crate::folder::{BackupDisk, Disk, FileSystem, Kind, is_absent};
 use crate::merge::{ContentId, RelPath, WallTime};
 use crate::peer::status::{Amount, Progress};
-use crate::peer::with::contents::warn_of;
 use crate::sync::Flush;
-
-const LACKING: &str =
-    "this version has expired in the other directory, or never arrived, or is damaged: try another --at";
 
 enum Done {
     Placed {
@@ -154,7 +150,7 @@ impl<'a, O: FnMut(&RelPath, Outcome)> Writer<'a, O> {
         directory: &io::Result<Directory<'_>>,
         number: usize,
         is_arriving: bool,
-        read: impl AsyncFnOnce(&mut dyn FnMut(&[u8])) -> io::Result<bool>,
+        read: impl AsyncFnOnce(&mut dyn FnMut(&[u8])) -> io::Result<io::Result<()>>,
     ) -> io::Result<()> {
         let job = &self.jobs[number];
         let mut temp = directory.as_ref().map(Temporary::new).map_err(|error| io::Error::other(error.to_string()));
@@ -222,8 +218,7 @@ impl<'a, O: FnMut(&RelPath, Outcome)> Writer<'a, O> {
             }
             for &number in siblings {
                 let read = async |take: &mut dyn FnMut(&[u8])| {
-                    let content = worker.load.content(number, &jobs[number]).inspect_err(warn_of).ok().flatten();
-                    Ok(content.map(|bytes| take(&bytes)).is_some())
+                    Ok(worker.load.content(number, &jobs[number]).map(|bytes| take(&bytes)))
                 };
                 self.place(&directory, number, false, read).await?;
             }
@@ -292,7 +287,7 @@ impl<O: FnMut(&RelPath, Outcome)> Drop for Writer<'_, O> {
 async fn fill<'a>(
     temp: io::Result<Temporary<'a>>,
     job: &Job,
-    read: impl AsyncFnOnce(&mut dyn FnMut(&[u8])) -> io::Result<bool>,
+    read: impl AsyncFnOnce(&mut dyn FnMut(&[u8])) -> io::Result<io::Result<()>>,
     mut on_bytes: impl FnMut(u64),
 ) -> io::Result<io::Result<Temporary<'a>>> {
     let mut open = temp.and_then(|mut temp| Ok((temp.create()?, temp)));
@@ -309,11 +304,9 @@ async fn fill<'a>(
         offset += piece.len() as u64;
         on_bytes(piece.len() as u64);
     };
-    let is_intact = read(&mut write).await?;
+    let content = read(&mut write).await?;
     Ok(open.and_then(|(file, mut temp)| {
-        if !is_intact {
-            return Err(io::Error::other(LACKING));
-        }
+        content?;
         if ends_in_hole {
             temp.directory.disk.set_len(&file, job.node.size())?;
         }
