@@ -107,7 +107,7 @@ fn local_restore_that_has_begun_needs_no_further_thread() {
         let Some(mut command) = limited_to(processes, user, site.0.path(), "sync-peer") else { return };
         site.shell(&format!("rm -rf out; mkdir out; chown -R {user} b out"));
         command.args(["restore", "out", ".", "--with", "b"]);
-        let result = crate::common::run(command);
+        let result = run(command);
         if site.shell("ls out").is_empty() {
             assert_ne!(result.code, Some(0));
         } else {
