@@ -163,6 +163,11 @@ fn unreadable_file_that_moves_after_the_last_walk_is_named() {
     assert!(run_backups(&[1921]).disk_calls > 1000);
 }
 
+#[test]
+fn folder_that_escapes_two_walks_keeps_its_files() {
+    assert!(run_backups(&[896]).busy_runs > 0);
+}
+
 /// `NETBELT_SEED` selects one seed, or the first of `NETBELT_SEEDS`.
 #[test]
 #[ignore = "slow"]

@@ -1,9 +1,10 @@
 //! Follows the files that move during a run.
 //!
 //! A file that moves from an unlisted directory into a listed one looks deleted, and causes no error. So a missing file is in doubt until
-//! a round stores it, or until two successive rounds have not listed it.
+//! a round stores it, or until two successive rounds have not listed it. It also stays in doubt while its directory escapes: a walk has
+//! seen that directory, but could not open it.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use crate::merge::RelPath;
 
@@ -17,6 +18,10 @@ pub(super) struct Doubts {
     later: HashSet<u64>,
     /// The deleted files that a walk has seen, but that were never sent.
     vanished: BTreeSet<RelPath>,
+    /// The directories of the previous run and of the first walk, by identity. A missing one has its path in the backup.
+    directories: HashMap<u64, Option<RelPath>>,
+    /// Those that have escaped the last walk, each with the path that it has seen.
+    escaped: Vec<(u64, RelPath)>,
 }
 
 #[derive(Default)]
@@ -33,7 +38,7 @@ struct Doubt {
 pub(super) struct Verdict {
     /// The paths that must not be deleted, because their files may only have moved.
     pub(super) kept: BTreeSet<RelPath>,
-    /// The files that have kept moving.
+    /// The files and directories that have kept moving.
     pub(super) escaped: Vec<RelPath>,
     pub(super) vanished: Vec<RelPath>,
 }
@@ -44,7 +49,23 @@ impl Doubts {
     }
 
     pub(super) fn is_settled(&self) -> bool {
-        self.open.is_empty()
+        self.open.is_empty() && self.escaped.is_empty()
+    }
+
+    /// Follows these directories from now on.
+    pub(super) fn follow_directories(&mut self, identities: impl IntoIterator<Item = u64>) {
+        self.directories.extend(identities.into_iter().map(|identity| (identity, None)));
+    }
+
+    /// Notes the directories that a walk has not found, and those that have escaped it. Each comes with its identity.
+    pub(super) fn on_walk(&mut self, missing: Vec<(u64, RelPath)>, mut escaped: Vec<(u64, RelPath)>) {
+        for (identity, path) in missing {
+            if let Some(stored_at) = self.directories.get_mut(&identity) {
+                *stored_at = Some(path);
+            }
+        }
+        escaped.retain(|(identity, _)| self.directories.contains_key(identity));
+        self.escaped = escaped;
     }
 
     /// Notes that a walk has not found a stored file in its directory.
@@ -73,7 +94,13 @@ impl Doubts {
         for identity in found {
             self.open.remove(identity);
         }
-        let deleted = self.open.extract_if(.., |_, doubt| doubt.misses >= MISSES_OF_A_DELETION);
+        let escaping: BTreeSet<_> =
+            self.escaped.iter().filter_map(|(identity, _)| self.directories[identity].as_ref()).collect();
+        let is_in_escaping =
+            |path: &RelPath| !escaping.is_empty() && path.ancestors().any(|above| escaping.contains(&above));
+        let deleted = self.open.extract_if(.., |_, doubt| {
+            doubt.misses >= MISSES_OF_A_DELETION && !doubt.stored_at.as_ref().is_some_and(is_in_escaping)
+        });
         self.vanished.extend(deleted.filter_map(|(_, doubt)| doubt.seen_at));
     }
 
@@ -83,6 +110,7 @@ impl Doubts {
             verdict.kept.extend(doubt.stored_at);
             verdict.escaped.extend(doubt.seen_at);
         }
+        verdict.escaped.extend(self.escaped.into_iter().map(|(_, path)| path));
         verdict
     }
 }
@@ -117,5 +145,21 @@ mod tests {
         }
         let verdict = doubts.into_verdict();
         assert_eq!((verdict.kept, verdict.escaped), ([path("new/mail")].into(), vec![path("cur/mail")]));
+    }
+
+    #[test]
+    fn files_stay_in_doubt_while_their_directory_escapes() {
+        let mut doubts = Doubts::default();
+        doubts.follow_directories([10]);
+        doubts.on_walk(vec![(10, path("old"))], vec![(10, path("old"))]);
+        doubts.on_missing(1, path("old/deep/file"));
+        doubts.on_missing(2, path("deleted"));
+        doubts.end_round(&[], &[], []);
+        doubts.on_walk(Vec::new(), vec![(10, path("new")), (11, path("temporary"))]);
+        doubts.end_round(&[], &[], []);
+        assert!(!doubts.is_settled());
+        let verdict = doubts.into_verdict();
+        assert_eq!(verdict.kept, [path("old/deep/file")].into());
+        assert_eq!(verdict.escaped, [path("new")]);
     }
 }

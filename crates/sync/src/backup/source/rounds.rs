@@ -324,7 +324,15 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         let budget = Budget { began: self.began, bytes: bytes.into() };
         for round in 1..=MAX_ROUNDS {
             let was_idle = self.plan.is_idle();
-            for (identity, path) in std::mem::take(&mut self.scan.findings.missing) {
+            let Findings { missing, missing_directories, escaped, .. } = &mut self.scan.findings;
+            if round == 1 {
+                tally.doubts.follow_directories(self.cache.view.nodes.values().map(|node| node.identity));
+                tally
+                    .doubts
+                    .follow_directories(missing_directories.iter().chain(&*escaped).map(|(identity, _)| *identity));
+            }
+            tally.doubts.on_walk(std::mem::take(missing_directories), std::mem::take(escaped));
+            for (identity, path) in std::mem::take(missing) {
                 tally.doubts.on_missing(identity, path);
             }
             self.move_directories()?;
@@ -363,10 +371,11 @@ impl<'a, D: BackupDisk> Source<'a, D> {
     }
 
     fn walk_without_cache(&mut self) -> io::Result<()> {
-        let missing = std::mem::take(&mut self.scan.findings.missing);
+        let Findings { missing, missing_directories, .. } = std::mem::take(&mut self.scan.findings);
         self.cache.forget_files();
         self.walk(Selection::All)?;
         self.scan.findings.missing = missing;
+        self.scan.findings.missing_directories = missing_directories;
         Ok(())
     }
 

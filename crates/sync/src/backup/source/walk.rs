@@ -59,6 +59,10 @@ pub(super) struct Findings {
     pub(super) copied: usize,
     /// The files of the previous view that have left their directory, each with its identity.
     pub(super) missing: Vec<(u64, RelPath)>,
+    /// The directories of the previous view that this one lacks, each with its identity.
+    pub(super) missing_directories: Vec<(u64, RelPath)>,
+    /// The directories that were gone when the walk came to open them, each with its identity.
+    pub(super) escaped: Vec<(u64, RelPath)>,
     /// The directories whose extended attributes cannot be read, each with the reason.
     pub(super) unread: Vec<(RelPath, String)>,
     /// The directories with a name that no backup can have, each with the reason.
@@ -68,6 +72,8 @@ pub(super) struct Findings {
 
 struct Task {
     path: RelPath,
+    /// As the listing of the parent has it.
+    identity: u64,
     parent_device: Option<u64>,
     /// The [`Node::rules`] of the parent.
     rules: u64,
@@ -84,7 +90,8 @@ struct Context<'a> {
 #[derive(Default)]
 struct Admitted {
     items: Vec<Item>,
-    subdirectories: Vec<RelPath>,
+    /// Each with its identity.
+    subdirectories: Vec<(RelPath, u64)>,
     has_omissions: bool,
 }
 
@@ -94,13 +101,13 @@ impl<D: BackupDisk> Walk<'_, D> {
         let by_identity = self.previous.nodes.values().map(|node| (node.identity, node)).collect();
         let context = Context { by_identity, target };
         let mut parts: Vec<_> = (0..disk.threads()).map(|_| Findings::default()).collect();
-        let top = Task { path: RelPath::root(), parent_device: None, rules: 0 };
+        let top = Task { path: RelPath::root(), identity: 0, parent_device: None, rules: 0 };
         tasks::run(disk, &mut parts, vec![top], |disk, findings, task, next| {
             match self.visit(disk, &context, &task, findings, next) {
                 Ok(node) => findings.nodes.push((task.path, node)),
                 Err(error) if task.path.is_root() => return Err(error),
                 // It has moved, or is gone. The ctime of its parent shows that to the next walk.
-                Err(error) if is_absent(&error) => {}
+                Err(error) if is_absent(&error) => findings.escaped.push((task.identity, task.path)),
                 Err(error) => findings.nodes.push((task.path.clone(), self.troubled(&task.path, error.to_string()))),
             }
             Ok(())
@@ -113,22 +120,24 @@ impl<D: BackupDisk> Walk<'_, D> {
             all.recent += part.recent;
             all.copied += part.copied;
             all.missing.append(&mut part.missing);
+            all.escaped.append(&mut part.escaped);
             all.unread.append(&mut part.unread);
             all.invalid.append(&mut part.invalid);
             nodes.extend(part.nodes);
         }
         let mut view = View::new(nodes);
         view.keep_hidden_places(self.previous);
-        self.add_files_of_missing_directories(disk, &view, &mut all.missing);
+        self.add_missing_directories(disk, &view, &mut all);
         Ok((view, all))
     }
 
-    fn add_files_of_missing_directories(&self, disk: &D, view: &View, missing: &mut Vec<(u64, RelPath)>) {
+    fn add_missing_directories(&self, disk: &D, view: &View, findings: &mut Findings) {
         let identities: HashSet<_> = view.nodes.values().map(|node| node.identity).collect();
         for (path, node) in &self.previous.nodes {
             if !identities.contains(&node.identity) && !view.nodes.contains_key(path) {
                 let items = self.blocks.items(disk, &node.items).unwrap_or_default();
-                missing.extend(items.iter().filter_map(|item| as_missing(path, item)));
+                findings.missing.extend(items.iter().filter_map(|item| as_missing(path, item)));
+                findings.missing_directories.push((node.identity, path.clone()));
             }
         }
     }
@@ -162,7 +171,12 @@ impl<D: BackupDisk> Walk<'_, D> {
     ) -> io::Result<Node> {
         let path = &task.path;
         if let Some((node, device)) = self.unchanged(disk, task) {
-            let task = |path: &RelPath| Task { path: path.clone(), parent_device: Some(device), rules: node.rules };
+            let task = |path: &RelPath| Task {
+                path: path.clone(),
+                identity: self.previous.nodes[path].identity,
+                parent_device: Some(device),
+                rules: node.rules,
+            };
             next.extend(node.subdirectories.iter().map(task));
             return Ok(Node { subdirectories: Vec::new(), ..node.clone() });
         }
@@ -180,7 +194,8 @@ impl<D: BackupDisk> Walk<'_, D> {
         let rules = combine(task.rules, &own_rules);
         self.admission.apply(path, own_rules);
         let Admitted { mut items, subdirectories, has_omissions } = self.admit(disk, context, path, entries, findings);
-        next.extend(subdirectories.into_iter().map(|path| Task { path, parent_device: Some(status.device), rules }));
+        let parent_device = Some(status.device);
+        next.extend(subdirectories.into_iter().map(|(path, identity)| Task { path, identity, parent_device, rules }));
 
         // A renamed directory keeps its identity, and a copied one its path.
         let at_path = self.previous.nodes.get(path);
@@ -298,7 +313,7 @@ impl<D: BackupDisk> Walk<'_, D> {
                 FileType::Directory if context.target == Some((status.device, status.inode)) => {
                     self.admission.note_target(&path);
                 }
-                FileType::Directory => admitted.subdirectories.push(path),
+                FileType::Directory => admitted.subdirectories.push((path, identity(&status))),
                 // A socket means nothing without its process.
                 FileType::Socket | FileType::Unknown => count -= 1,
                 FileType::RegularFile
