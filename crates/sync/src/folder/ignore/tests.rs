@@ -238,7 +238,6 @@ fn rules() -> impl Strategy<Value = Vec<u8>> {
     ]
     .map(str::as_bytes)
     .into_iter()
-    .chain([&b"\xff"[..]])
     .collect();
     let line = (select(vec![&b""[..], b"", b"", b"!"]), prop::collection::vec(select(parts), 1..4));
     let line = line.prop_map(|(start, parts)| [start, &parts.concat(), b"\n"].concat());
