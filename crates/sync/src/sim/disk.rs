@@ -197,6 +197,12 @@ impl SimDisk {
         self.spelled(path) != *path
     }
 
+    /// Returns true if two different names can mean one file.
+    pub(super) fn confuses_names(&self) -> bool {
+        let Quirks { folds_case, normalises, .. } = self.state().quirks;
+        folds_case || normalises
+    }
+
     /// Returns true if this disk would alter the last component of `path`, for example by Unicode normalisation.
     pub(super) fn changes_name(&self, path: &RelPath) -> bool {
         *self.state().key_and_spelling(path.name()).1 != *path.name()

@@ -92,7 +92,9 @@ impl Storm {
 
     /// Returns true if the deletion of a file's only copy may never be published. A power failure at rest is no such cause.
     pub(super) fn may_have_lost_contents(&self) -> bool {
-        self.tally.of(POWER) + self.tally.of(RESTORE) > 0 || self.net.has_cut_recovery
+        // A mirror publishes nothing, and can have the only copy of a file whose name the first peer could not store.
+        let may_be_only_on_mirror = self.net.has_mirrors && self.net.peers[0].disk.confuses_names();
+        self.tally.of(POWER) + self.tally.of(RESTORE) > 0 || self.net.has_cut_recovery || may_be_only_on_mirror
     }
 
     /// Ends the faults of a peer, lets it catch up, and disconnects it. Returns true if it then has no work left.

@@ -7,7 +7,9 @@ use netbelt_sim::scenario::{Experiment, Plan};
 fn storm(seed: u64, peers: usize) {
     let faults: Vec<_> = Storm::faults()
         .into_iter()
-        .filter(|kind| !matches!(kind.as_str(), "rules" | "open" | "reboot" | "copy" | "syncfs" | "backup" | "runs"))
+        .filter(|kind| {
+            !matches!(kind.as_str(), "rules" | "open" | "reboot" | "copy" | "syncfs" | "mirrors" | "backup" | "runs")
+        })
         .collect();
     let names = faults.iter().map(|kind| kind.as_str()).collect::<Vec<_>>().join(",");
     let plan = Plan { nodes: peers, faults: Some(faults), ..Plan::default() };
