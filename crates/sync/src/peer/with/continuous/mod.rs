@@ -274,7 +274,8 @@ impl<O: Observer> Runs<'_, O> {
     fn on_failure(&mut self, error: PartnerError, partner: &mut Partner) -> Result<(), PartnerError> {
         // Between two runs, `gc` can lock the backup, and its disk can fill up.
         let is_in_backup = matches!(error, PartnerError::Local(Error::Locked(_)) | PartnerError::Failed { .. });
-        if !error.may_pass() && !(self.has_run && is_in_backup) {
+        let may_succeed_later = error.may_pass() || (self.has_run && is_in_backup);
+        if !may_succeed_later {
             return Err(error);
         }
         if self.link.is_none() {
