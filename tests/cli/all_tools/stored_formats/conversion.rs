@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use super::{edit, in_dir, json_lines, unpack};
 use crate::common::mount::Mount;
-use crate::common::system::{can_show_proc, with_proc};
+use crate::common::system::{can_show_proc, has_linux, with_proc};
 use crate::common::{ProcessResult, has, inside, run, skip, sync_peer};
 
 const NIGHTS: &str = "0.8.0/nights";
@@ -360,6 +360,9 @@ fn history_continues_across_the_conversion() {
 
 #[test]
 fn backup_of_trees_keeps_its_runs() {
+    if !has_linux("special files") {
+        return;
+    }
     let sample = Sample::new("0.9.0/trees");
     assert_eq!(sample.runs("kept"), [false, true, true, true]);
     sample.run("verify backup").expect(0);
