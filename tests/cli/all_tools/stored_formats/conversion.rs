@@ -197,6 +197,57 @@ fn conversion_copies_no_content() {
     assert_eq!(sample.shell("grep -rlx -e deleted -e first backup/.sync | cut -d / -f 3"), "chunks\nchunks\n");
 }
 
+impl Sample {
+    /// Makes a backup of 30 files, with the index of 0.8.0 in place of the link's cache. Two-way sync still writes that index.
+    fn with_old_index(prepare: impl FnOnce(&Self) -> bool) -> Option<Self> {
+        let temporary = tempfile::tempdir().unwrap();
+        let sample = Self { dir: temporary.path().canonicalize().unwrap(), _temporary: temporary };
+        sample.shell("mkdir -p source/kept source/objects");
+        if !prepare(&sample) {
+            return None;
+        }
+        sample.shell("for n in $(seq 15); do echo $n >source/kept/$n; echo object $n >source/objects/$n; done");
+        sample.run("once source --with peer --quiet").expect(0);
+        sample.shell("mv source/.sync/index index; rm -r source/.sync peer");
+        sample.run(NIGHT).expect(0);
+        sample.shell("link=$(echo netbelt/sync-peer/*/.sync); rm $link/directories; mv index $link");
+        Some(sample)
+    }
+}
+
+#[test]
+fn first_run_accepts_the_deletions_that_the_last_release_would() {
+    let sample = Sample::with_old_index(|_| true).unwrap();
+    sample.shell("rm source/objects/*");
+    sample.run(&format!("{NIGHT} --dry-run")).expect(0);
+    sample.run(NIGHT).expect(0);
+    assert_eq!(sample.shell("ls backup/objects"), "");
+}
+
+#[test]
+fn first_run_holds_the_deletions_of_a_half_copied_source() {
+    let sample = Sample::with_old_index(|_| true).unwrap();
+    sample.shell("cp -a source/kept copy; rm -r source/*; mv copy source/kept");
+    let refusal = sample.run(NIGHT);
+    assert!(refusal.code != Some(0) && refusal.stderr.contains("--yes-delete 15"), "{}", refusal.stderr);
+    assert_eq!(sample.text("backup/objects/15"), "object 15\n");
+}
+
+#[test]
+fn first_run_keeps_the_files_of_an_unmounted_disk() {
+    let mut disk = None;
+    let mount = |sample: &Sample| {
+        disk = Mount::tmpfs(&sample.dir.join("source/objects"), "1M");
+        disk.is_some()
+    };
+    let Some(sample) = Sample::with_old_index(mount) else { return };
+    drop(disk);
+    for _ in 0..2 {
+        assert!(sample.run(NIGHT).expect(1).stderr.contains("may be unmounted"));
+        assert_eq!(sample.text("backup/objects/15"), "object 15\n");
+    }
+}
+
 #[test]
 fn first_run_sets_foreign_files_aside() {
     let sample = Sample::new(NIGHTS);

@@ -9,7 +9,7 @@ use netbelt_base::helpers::counted;
 
 use super::admission::{Admission, Omitted};
 use super::blocks::{self, Blocks, is_damage};
-use super::cache::Cache;
+use super::cache::{Cache, Seed};
 use super::compare::{Plan, compare};
 use super::deletions::Deletions;
 use super::doubts::Doubts;
@@ -52,6 +52,8 @@ pub(crate) struct Options<'a> {
     /// Set if only these directories, and those with a new ctime, need a new listing.
     pub(crate) changed: Option<&'a BTreeSet<RelPath>>,
     pub(crate) last_run: Option<WallTime>,
+    /// Takes the place of the cache.
+    pub(crate) seed: Option<&'a Seed>,
     /// True if the cache must not be written.
     pub(crate) is_dry: bool,
     pub(crate) observer: Option<Observer<'a>>,
@@ -146,7 +148,7 @@ pub(crate) fn back_up<D: BackupDisk>(
 impl<'a, D: BackupDisk> Source<'a, D> {
     /// Walks the source, and compares it with the backup. It changes only the cache.
     pub(crate) fn open(disk: &'a D, destination: &'a dyn Destination, options: &'a Options<'a>) -> io::Result<Self> {
-        let mut cache = Cache::load(disk);
+        let mut cache = options.seed.map_or_else(|| Cache::load(disk), Cache::seeded);
         let began = disk.now();
         let blocks = Blocks::open(disk, blocks::FILE, options.is_dry);
         let selection = options.changed.map_or(Selection::All, Selection::Reported);
@@ -168,7 +170,7 @@ impl<'a, D: BackupDisk> Source<'a, D> {
 
     /// Returns false if the cache was missing or damaged, so that the guard cannot recognise a half-copied source.
     pub(crate) const fn has_cache(&self) -> bool {
-        self.cache.is_intact()
+        self.cache.is_intact() || self.options.seed.is_some()
     }
 
     /// Walks again if any block of the cache is damaged. Call this before [`Self::inspect`], which needs all of them.

@@ -617,8 +617,6 @@ fn open_error(error: Errno) -> io::Error {
 }
 
 pub(crate) fn stat_of(status: Status) -> Stat {
-    /// A flag in `Stat::device` that marks a mount point. No real device number has this bit set.
-    const MOUNT_POINT_BIT: u64 = 1 << 63;
     let kind = match status.kind {
         FileType::RegularFile => Kind::File,
         FileType::Directory => Kind::Directory,
@@ -637,7 +635,7 @@ pub(crate) fn stat_of(status: Status) -> Stat {
         mtime: WallTime(status.mtime),
         ctime: WallTime(status.ctime),
         inode: status.inode ^ born.wrapping_mul(0x9e37_79b9_7f4a_7c15),
-        device: status.device | if status.is_mount_point { MOUNT_POINT_BIT } else { 0 },
+        device: status.device | if status.is_mount_point { super::MOUNT_POINT_BIT } else { 0 },
         links: status.links,
     }
 }

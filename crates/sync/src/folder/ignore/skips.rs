@@ -1,14 +1,12 @@
 //! The directories whose entries a backup leaves out for `--exclude-caches` and `--one-file-system`.
 
 use super::matching::{Foreign, IgnoreRules, Rank, RuleFile, Skips};
-use crate::folder::{FileSystem, Kind};
+use crate::folder::{FileSystem, Kind, MOUNT_POINT_BIT};
 use crate::merge::RelPath;
 
 const TAG: &str = "CACHEDIR.TAG";
 /// The start of a tag, by <https://bford.info/cachedir/>.
 const SIGNATURE: &[u8] = b"Signature: 8a477f597d28d172789f06886806bc55";
-/// The flag in `Stat::device` that marks a mount point. A bind mount has the device number of its origin.
-const MOUNT_POINT: u64 = 1 << 63;
 
 impl Skips {
     pub(super) fn of(pinned: &[String]) -> Self {
@@ -32,7 +30,8 @@ impl Skips {
 
 fn is_mount_point(disk: &impl FileSystem, directory: &RelPath, parent: &RelPath) -> bool {
     disk.stat(directory).is_ok_and(|own| {
-        own.kind == Kind::Directory && disk.stat(parent).is_ok_and(|above| own.device != above.device & !MOUNT_POINT)
+        own.kind == Kind::Directory
+            && disk.stat(parent).is_ok_and(|above| own.device != above.device & !MOUNT_POINT_BIT)
     })
 }
 

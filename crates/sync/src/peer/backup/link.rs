@@ -128,8 +128,9 @@ impl Link {
     }
 
     pub(in crate::peer) fn has_scanned(&self, source: &Source) -> bool {
-        self.record.source.inode == source.inode
-            && [SCANNED, cache::FILE].iter().all(|name| self.home.file(name).exists())
+        let has = |name: &str| self.home.file(name).exists();
+        // The first run after a conversion seeds its cache from the index.
+        self.record.source.inode == source.inode && has(SCANNED) && (has(cache::FILE) || has("index"))
     }
 
     /// Makes the next run erase `path` from the backup.

@@ -6,7 +6,7 @@ use std::io;
 use super::devices::Volume;
 use super::record::{IndexEntry, Record, Stamp, read_frame, take_record};
 use super::{MAGIC, file};
-use crate::folder::{FileSystem, Stat};
+use crate::folder::{FileSystem, Kind, Stat};
 use crate::merge::{OnDisk, RelPath};
 
 pub(crate) struct Indexed {
@@ -18,6 +18,23 @@ pub(crate) struct Indexed {
 impl Indexed {
     pub(crate) const fn on_disk(&self) -> &OnDisk {
         &self.known.on_disk
+    }
+
+    /// Returns true if the deletion of the file waits for a confirmation.
+    pub(crate) const fn is_held(&self) -> bool {
+        self.known.is_held
+    }
+
+    /// Returns the device of a directory, as [`Stat::device`] has it.
+    pub(crate) fn device_of_directory(&self) -> Option<u64> {
+        self.known.stamp.filter(|stamp| stamp.is_directory).map(|stamp| stamp.device)
+    }
+
+    /// Returns true if `stat` looks like a fresh copy of the indexed file. Without birth times, the copy can have the same inode.
+    pub(crate) fn is_original_of(&self, stat: &Stat, has_birth_time: bool) -> bool {
+        let Some(then) = self.known.stamp else { return false };
+        let may_be_new = then.inode != stat.inode || (!has_birth_time && then.ctime != stat.ctime);
+        stat.kind == Kind::File && then.size == stat.size && may_be_new
     }
 
     /// Returns true if a scan would not read the file.

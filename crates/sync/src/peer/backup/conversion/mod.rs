@@ -6,10 +6,12 @@
 //!
 //! - `first` reads the present state. `items` lists the old versions, and `room` removes some if the disk is full.
 //! - `old_runs` expires the old versions after the conversion, and `forget` erases paths from them.
+//! - `old_index` lets the guard of the first run know the source as the last run of format 1 has left it.
 
 mod first;
 mod forget;
 mod items;
+mod old_index;
 mod old_log;
 mod old_runs;
 mod room;
@@ -17,5 +19,6 @@ mod steps;
 
 pub(in crate::peer) use first::first_tree;
 pub(in crate::peer) use forget::pending_forgets;
+pub(in crate::peer) use old_index::seed_of_cache;
 pub(in crate::peer) use old_runs::{clean_old_runs, clean_old_runs_by, preview_old_runs};
 pub(in crate::peer) use steps::convert;

@@ -17,6 +17,7 @@ use crate::backup::{Omissions, OmittedCopies};
 use crate::folder::Disk;
 use crate::merge::{ContentId, DeviceId, Entry, RelPath, WallTime};
 use crate::peer::add_rules::pin;
+use crate::peer::backup::conversion::seed_of_cache;
 use crate::peer::backup::link::{Link, Record};
 use crate::peer::backup::runs::{Ledger, Run, State};
 use crate::peer::clock::wall_time;
@@ -120,7 +121,8 @@ impl Subject {
 
     /// Returns what a run would do, and true if that would be a first meeting.
     pub(super) fn preview(&self, disk: &Disk, destination: &dyn Destination) -> io::Result<(Meeting, bool)> {
-        let options = Options { is_dry: true, ..self.options() };
+        let seed = seed_of_cache(disk);
+        let options = Options { is_dry: true, seed: seed.as_ref(), ..self.options() };
         let (meeting, coverage) = self.compare(&mut Source::open(disk, destination, &options)?, true)?;
         Ok((meeting, matches!(judge(&self.facts, Some(&coverage)), Verdict::Accept { is_first_meeting: true, .. })))
     }
@@ -187,7 +189,9 @@ impl Attempt {
             Step::Sent { path, bytes } => on_event(BackupEvent::Notice(Notice::Sent { path: path.clone(), bytes })),
             Step::Left { files, bytes } => on_event(BackupEvent::Left(Amount { files, bytes })),
         };
+        let seed = seed_of_cache(&disk);
         let options = Options {
+            seed: seed.as_ref(),
             yes_delete: self.job.yes_delete,
             lacks_guard: !self.subject.facts.has_guard,
             keep: Some(self.keep),
