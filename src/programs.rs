@@ -6,48 +6,46 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use crate::command::{self, Common, main_as_task};
 use crate::tools;
+use netbelt_cli::{Common, main_as_task};
 
 pub type Program = fn() -> ExitCode;
 
-/// Defines a main function for each tool, with the name of its module. A tool that names no type has its own `main`.
+/// Defines a main function for each tool.
 macro_rules! programs {
-    (@run $tool:ident) => { tools::$tool::main() };
-    (@run $tool:ident $options:ident) => { main_as_task::<tools::$tool::$options>() };
-    ($($name:literal => $tool:ident $(::$options:ident)?,)*) => {
+    ($($name:literal => $tool:ident = $main:expr,)*) => {
         /// The name and main function of every tool, for an executable that contains all tools.
         pub const ALL: [(&str, Program); 14] = [$(($name, $tool)),*];
         $(
             #[must_use]
             pub fn $tool() -> ExitCode {
-                programs!(@run $tool $($options)?)
+                $main
             }
         )*
     };
 }
 
 programs! {
-    "belt-view" => belt_view::Args,
-    "bully-elect" => bully_elect::Invocation,
-    "dht-get" => dht_get::Args,
-    "dht-node" => dht_node::Args,
-    "dht-put" => dht_put::Args,
-    "netsim" => netsim::Args,
-    "raft-ctl" => raft_ctl::Args,
-    "raft-node" => raft_node,
-    "replica-node" => replica_node::Invocation,
-    "sync-peer" => sync_peer::Args,
-    "tcp-echo" => tcp_echo,
-    "udp-listen" => udp_listen,
-    "udp-send" => udp_send,
-    "worker-pool" => worker_pool,
+    "belt-view" => belt_view = main_as_task::<tools::belt_view::Args>(),
+    "bully-elect" => bully_elect = main_as_task::<tools::bully_elect::Invocation>(),
+    "dht-get" => dht_get = main_as_task::<tools::dht_get::Args>(),
+    "dht-node" => dht_node = main_as_task::<tools::dht_node::Args>(),
+    "dht-put" => dht_put = main_as_task::<tools::dht_put::Args>(),
+    "netsim" => netsim = main_as_task::<tools::netsim::Args>(),
+    "raft-ctl" => raft_ctl = main_as_task::<tools::raft_ctl::Args>(),
+    "raft-node" => raft_node = tools::raft_node::main(),
+    "replica-node" => replica_node = main_as_task::<tools::replica_node::Invocation>(),
+    "sync-peer" => sync_peer = main_as_task::<tools::sync_peer::Args>(),
+    "tcp-echo" => tcp_echo = netbelt_echo::tcp_echo::main(),
+    "udp-listen" => udp_listen = netbelt_udp_tools::udp_listen::main(),
+    "udp-send" => udp_send = netbelt_udp_tools::udp_send::main(),
+    "worker-pool" => worker_pool = netbelt_pool_tool::main(),
 }
 
 /// Runs the tool that the program's name or else its first argument after the common options names.
 #[doc(hidden)]
 pub fn netbelt() -> ExitCode {
-    let mut words = command::arguments();
+    let mut words = netbelt_cli::arguments();
     let called = words.next().unwrap_or_default();
     let called = Path::new(&called).file_name().unwrap_or_default().to_string_lossy();
     // Compare only the prefix, because `worker-pool --bring` appends a version to the name.
@@ -63,7 +61,7 @@ pub fn netbelt() -> ExitCode {
     let mut all = ALL.into_iter().chain(tools::raft_node::ALIASES.map(|name| (name, raft_node as Program)));
     match all.find(|(name, _)| first == *name || (first == "node" && node == *name)) {
         Some((name, run)) => {
-            command::shift_arguments(name, 1 + skipped);
+            netbelt_cli::shift_arguments(name, 1 + skipped);
             run()
         }
         None => main_as_task::<tools::netbelt::Invocation>(),

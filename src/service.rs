@@ -57,7 +57,7 @@
 //! - There is no backup, and a copied data directory is refused. To move a node, add a new one and remove the old one.
 //! - A node panics at a command that it cannot read. Upgrade all nodes before you send a new kind of command.
 
-pub use netbelt_node::service::*;
+pub use netbelt_node::raft::service::*;
 #[doc(inline)]
 pub use netbelt_sim::raft::cluster::Figures;
 #[doc(inline)]

@@ -1,6 +1,6 @@
 //! A tool of your own, with netbelt's options, time-outs, messages and exit codes.
 //!
-//! Derive `clap::Parser` for the arguments, implement [`Tool`] for them, and call [`main`]. [`codec`](crate::codec) has the framing, and
+//! Derive `clap::Parser` for the arguments, implement [`Tool`] for them, and call [`main`]. [`codec`](netbelt_base::codec) has the framing, and
 //! `examples/new_tool.rs` is a whole tool.
 //!
 //! - [`address`] and [`duration`] are parsers for clap's `value_parser`.

@@ -77,15 +77,15 @@ row() {
         merge_* | plan_*) unit=netbelt_sync tests=merge:: storms=storms seeds='' ;;
         sync_backup_*) unit=netbelt_sync tests=backup:: storms=storms seeds='' ;;
         sync_*) unit=netbelt_sync tests=sync:: storms=storms seeds='' ;;
-        refused_after_proposal) unit=netbelt_node tests=http:: storms='' seeds='' ;;
-        watch_*) unit=netbelt_node tests='http::kv::stream:: watch:: http::etcd::watch::' storms='' seeds='' ;;
+        refused_after_proposal) unit=netbelt_node tests=raft::api:: storms='' seeds='' ;;
+        watch_*) unit=netbelt_node tests=watch:: storms='' seeds='' ;;
         txn_* | history_* | compaction_* | lease_* | lock_* | follower_answers_* | commit_not_announced* | lost_write_*)
             unit=netbelt_protocols tests='kv::lock:: kv::tests::requests:: replicated::' storms=protocols seeds=simulation::store::
             ;;
         bully_*) unit=netbelt_protocols tests=bully:: storms=protocols seeds=simulation::bully:: ;;
         dht_*) unit=netbelt_protocols tests='dht:: kademlia::' storms=protocols seeds=simulation::dht:: NETBELT_SEEDS=$((SEEDS / 4)) ;; # these simulations are slow
         replica_*) unit=netbelt_protocols tests=replica:: storms=protocols seeds=simulation::replica:: ;;
-        timeouts_ignore_* | only_whole_* | slow_chunk_* | pace_*) unit=netbelt_protocols tests='pace:: patience:: raft' storms=protocols seeds=simulation::links:: ;;
+        timeouts_ignore_* | only_whole_* | slow_chunk_* | pace_*) unit=netbelt_protocols tests='progress:: patience:: raft' storms=protocols seeds=simulation::links:: ;;
         wiped_*) unit=netbelt_protocols tests='founding:: raft replicated::' storms=protocols seeds=simulation::wipes:: ;;
         restored_*) unit=netbelt_protocols tests=raft:: storms=protocols seeds=simulation::restores:: ;;
         retry_* | failed_* | forgotten_* | snapshot_forgets_sessions)

@@ -9,9 +9,9 @@ use tokio::time::{Instant, sleep};
 use super::directory::{Cluster, Node, NodeKind, names};
 use super::error::Error;
 use super::process::{POLL, running};
-use crate::defaults::{REQUEST_TIMEOUT, STATUS_TIMEOUT};
 use netbelt_client::http::connection::Response;
 use netbelt_client::{self as client, Client, Request, Status};
+use netbelt_wire::defaults::{REQUEST_TIMEOUT, STATUS_TIMEOUT};
 
 /// Returns the nodes that lead. Only replica-nodes can have several leaders.
 pub(crate) async fn leaders(cluster: &Cluster) -> Result<Vec<Node>, Error> {

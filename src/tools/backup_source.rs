@@ -5,10 +5,10 @@ use std::io::{self, IsTerminal, Read};
 use std::os::unix::fs::{FileExt, FileTypeExt};
 use std::path::Path;
 
-use crate::command::{Failure, Kind, OrFail, stdio};
 use netbelt_base::threads;
-use netbelt_node::admin::backup::Backup;
-use netbelt_node::admin::etcd_file::is_from_netbelt;
+use netbelt_cli::{Failure, Kind, OrFail, stdio};
+use netbelt_node::raft::admin::backup::Backup;
+use netbelt_node::raft::admin::etcd_file::is_from_netbelt;
 
 /// The start of a compressed file, and the command that prints its content.
 const COMPRESSIONS: [(&[u8], &str); 4] =

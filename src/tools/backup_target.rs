@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use netbelt_base::atomic_file::AtomicFile;
 
-use crate::command::{Failure, Kind, OrFail, Output};
+use netbelt_cli::{Failure, Kind, OrFail, Output};
 use netbelt_client::backup_file::{is_other_file, may_have_keys};
 
 /// The open destination of a backup.

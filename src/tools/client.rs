@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::key_options::KeyFiles;
-use crate::command::{Failure, Kind};
 use netbelt_base::address::{LOOK_UP_TIMEOUT, look_up_ahead};
+use netbelt_cli::{Failure, Kind};
 use netbelt_client::http::connection::ClientError;
 use netbelt_client::{Client, Error};
 use netbelt_node::net::x509;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use netbelt_client::tls::Keyring;
 use netbelt_node::net::x509;
 
-use crate::command::{Failure, Kind, OrFail};
+use netbelt_cli::{Failure, Kind, OrFail};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(about = None, long_about = None)]

@@ -3,8 +3,9 @@
 use std::ffi::{OsStr, OsString};
 use std::time::Duration;
 
-use crate::command::{Failure, Kind, args};
-use crate::pool::guard::watchdog::{self, Error};
+use crate::guard::watchdog;
+use crate::guard::watchdog::Error;
+use netbelt_cli::{Failure, Kind, args};
 
 /// Run a command, and end it before the lease ends.
 #[derive(Clone, Debug, clap::Args)]

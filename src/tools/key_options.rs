@@ -5,10 +5,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use netbelt_node::node::Site;
+use netbelt_node::runtime::Site;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::command::{Failure, Kind, OrFail, args, origin};
+use netbelt_cli::{Failure, Kind, OrFail, args, origin};
 use netbelt_client::tls::{Key, KeyFileError, Keyring, server_addr};
 
 #[derive(Clone, Debug, clap::Args)]

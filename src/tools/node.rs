@@ -5,15 +5,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use netbelt_node::identity::data_dir::Fresh;
-use netbelt_node::node::{Error, SettingNames, Site};
+use netbelt_node::net::setting_names::SettingNames;
+use netbelt_node::runtime::{Error, Site};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use super::{bind_failure, resolve};
-use crate::command::{Failure, Kind, OrFail, args, origin, ready};
-use crate::node_id::NodeId;
 use netbelt_base::tcp;
+use netbelt_cli::helpers::{bind_failure, resolve};
+use netbelt_cli::{Failure, Kind, OrFail, args, origin, ready};
 use netbelt_node::identity::data_dir::DataDirError;
+use netbelt_wire::node_id::NodeId;
 
 /// The options that determine a node's listen address.
 pub(super) struct Listen<'a> {

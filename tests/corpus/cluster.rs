@@ -15,9 +15,9 @@ use netbelt_protocols::kv::entry::Entry;
 use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::kv::staging::{Plan, Restore, Scope};
 use netbelt_protocols::kv::{Operation, Outcome, Restorer, SessionId, SessionRequest, SnapshotError, State};
-use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::wire::{Wire, envelope};
 use netbelt_protocols::{bully, kv, raft, replica, replicated};
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::{Wire, envelope};
 
 /// Splits `bytes` at each `\n--\n`. Unlike a length prefix, a separator survives insertions and deletions.
 fn pieces(mut bytes: &[u8]) -> Vec<&[u8]> {
@@ -214,15 +214,15 @@ pub(crate) fn http_request(bytes: &[u8]) {
     static KEYRING: LazyLock<Keyring> = LazyLock::new(|| {
         Keyring::new(Key::parse_all(include_bytes!("../data/key-file/cluster.key")).unwrap(), None).unwrap()
     });
-    netbelt_node::http::kv::fuzzing::check_request(bytes, &KEYRING);
+    netbelt_node::raft::api::fuzzing::check_request(bytes, &KEYRING);
 }
 
 pub(crate) fn etcd_message(bytes: &[u8]) {
-    netbelt_node::http::check_etcd_message(bytes);
+    netbelt_node::raft::etcd::fuzzing::check_etcd_message(bytes);
 }
 
 pub(crate) fn etcd_snapshot(bytes: &[u8]) {
-    netbelt_node::admin::etcd_file::check_etcd_snapshot(bytes);
+    netbelt_node::raft::admin::etcd_file::check_etcd_snapshot(bytes);
 }
 
 /// Applies the pieces of `bytes` as entries of raft-node, and the first one as a restore. The state must not depend on whether a node builds the replies.

@@ -5,10 +5,10 @@ use std::sync::LazyLock;
 
 use bytes::{Bytes, BytesMut};
 use ed25519_dalek::SigningKey;
-use netbelt_protocols::wire::Wire;
 use netbelt_sync::peer::beacon::{Beacon, MOST_PEERS};
 use netbelt_sync::peer::noise::End;
 use netbelt_sync::peer::pairing::{Announcement, Pairing, PairingMessage};
+use netbelt_wire::Wire;
 
 /// Length of the magic number, the nonce and the port of a beacon. Marks of 8 bytes follow.
 const HEAD: usize = 14;

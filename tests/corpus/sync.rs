@@ -10,7 +10,6 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 use bytes::{Bytes, BytesMut};
 use ed25519_dalek::{Signer, SigningKey};
-use netbelt_protocols::wire::Wire;
 use netbelt_sync::folder::{FileSystem, MAX_CHUNK, Manifest};
 use netbelt_sync::merge::fuzzing::{read_event, write_event};
 use netbelt_sync::merge::{
@@ -20,6 +19,7 @@ use netbelt_sync::merge::{
 use netbelt_sync::sim::disk::{Quirks, SimDisk};
 use netbelt_sync::sync::Message;
 use netbelt_sync::sync::fuzzing::{check_packets, compact_index, is_checkpoint, paths_in_records};
+use netbelt_wire::Wire;
 
 /// Checks that a decoded message respects the limits, and that it has only one encoding, apart from the compression of batches.
 pub(crate) fn message(bytes: &[u8]) {

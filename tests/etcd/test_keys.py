@@ -23,7 +23,7 @@ def token(key):
 
 
 def test_tests_know_every_method():
-    routes = (Path(__file__).parents[2] / "crates/node/src/http/etcd/routes.rs").read_text()
+    routes = (Path(__file__).parents[2] / "crates/node/src/raft/etcd/routes.rs").read_text()
     assert set(re.findall(r'"(/\w+pb\.\w+/\w+)"', routes)) == {grpc_method(path)[0] for path in METHODS | LOCK_METHODS}
 
 

@@ -10,9 +10,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, bail};
 
+use netbelt_base::files;
 use netbelt_cli::{Failure, OrFail};
 use netbelt_pool::capture::{Error, Outlet, Outlets};
-use netbelt_pool::files;
 use netbelt_pool::placeholders::Syntax;
 use netbelt_pool::refusal::Refusal;
 use netbelt_pool::template::{Passing, Template};

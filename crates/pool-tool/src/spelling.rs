@@ -11,7 +11,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use netbelt_pool::files;
+use netbelt_base::files;
 
 /// A directory with fewer entries is listed each time.
 const MIN_CACHED: usize = 64;

@@ -12,7 +12,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
 use tokio::sync::mpsc;
 
-use super::files;
+use netbelt_base::files;
 use netbelt_wire::defaults::MAX_OUTPUT_MEMORY;
 
 /// Kind of temporary file for output that exceeds the memory limit. The file is in `$TMPDIR` and holds the whole stream.

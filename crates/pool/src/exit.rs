@@ -10,7 +10,7 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::files;
+use netbelt_base::files;
 
 /// Longest wait for SIGCHLD before the child is checked anyway. The signal may be blocked by an inherited mask.
 const POLL: Duration = Duration::from_millis(50);

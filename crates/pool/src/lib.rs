@@ -5,7 +5,7 @@
 //!
 //! ```
 //! use std::num::NonZeroUsize;
-//! use netbelt_pool::Pool;
+//! use crate::Pool;
 //!
 //! # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
 //! let three = NonZeroUsize::new(3).unwrap();
@@ -51,7 +51,7 @@ use reorder::Reorder;
 #[doc(inline)]
 pub use size::Size;
 
-// The modules run commands as jobs, for netbelt's tools. Start reading at `runner`, or at `guard` for a command under a lease.
+// The modules run commands as jobs, for netbelt's tools. Start reading at `runner`.
 #[doc(hidden)]
 pub mod backlog;
 #[doc(hidden)]
@@ -66,13 +66,9 @@ pub mod exit;
 #[doc(hidden)]
 pub mod family;
 #[doc(hidden)]
-pub use netbelt_base::files;
-#[doc(hidden)]
 pub mod functions;
 #[doc(hidden)]
 pub mod groups;
-#[doc(hidden)]
-pub mod guard;
 #[doc(hidden)]
 pub mod inputs;
 #[doc(hidden)]
@@ -114,7 +110,8 @@ pub mod size;
 mod substitution;
 #[doc(hidden)]
 pub mod template;
-mod termination;
+#[doc(hidden)]
+pub mod termination;
 
 /// Number of queued jobs per worker. Two are enough to keep each worker busy, without reading far ahead in the input.
 const QUEUE_PER_WORKER: usize = 2;

@@ -26,33 +26,33 @@ pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Identifies the processes of a command.
 #[derive(Debug, Default)]
-pub(super) struct Family {
+pub struct Family {
     /// A marker in an environment variable, which all processes of the command inherit.
-    pub(super) mark: String,
+    pub mark: String,
     /// Process group of the command, once known. The kernel does not reuse this ID until the command is reaped.
-    pub(super) group: Option<Pid>,
+    pub group: Option<Pid>,
     /// True if the command has no group of its own, so that `group` is only its process ID.
-    pub(super) shares_group: bool,
+    pub shares_group: bool,
     /// Every descendant of one of these processes counts as a process of the command.
-    pub(super) roots: Vec<Pid>,
+    pub roots: Vec<Pid>,
     /// The guard process, which must not be terminated with the command.
-    pub(super) excluded: Option<Pid>,
+    pub excluded: Option<Pid>,
     /// The processes that the latest scan has found.
-    pub(super) seen: Vec<Process>,
+    pub seen: Vec<Process>,
     /// The processes outside the group that have had their SIGTERM.
-    pub(super) signalled: HashSet<Pid>,
-    pub(super) is_killed: bool,
+    pub signalled: HashSet<Pid>,
+    pub is_killed: bool,
 }
 
 impl Family {
     /// Sets the process ID of the command, which is also its group unless `shares_group` is true.
-    pub(super) fn set_command(&mut self, command: Pid) {
+    pub fn set_command(&mut self, command: Pid) {
         self.group = Some(command);
         self.signalled.extend(self.shares_group.then_some(command)); // `ask_to_exit` signals it
     }
 
     /// Sends SIGTERM immediately and SIGKILL at `kill_at`. Returns when all processes have exited.
-    pub(super) async fn terminate(&mut self, kill_at: Instant) {
+    pub async fn terminate(&mut self, kill_at: Instant) {
         let (mut backoff, mut is_logged, mut empty_scans) = (Backoff::new(GROUP_PAUSE..=MAX_LEADER_PAUSE), false, 0);
         let log_at = kill_at.max(Instant::now()) + KILL_TIMEOUT;
         self.ask_to_exit();
@@ -81,7 +81,7 @@ impl Family {
     }
 
     /// Sends SIGTERM to the group. The other processes get it from `sweep`.
-    pub(super) fn ask_to_exit(&mut self) {
+    pub fn ask_to_exit(&mut self) {
         if is_portable() {
             // The signal makes orphans, whose origin is then unknown.
             self.seen = family::recent_processes().map(|all| self.members(&all)).unwrap_or_default();
@@ -91,7 +91,7 @@ impl Family {
     }
 
     /// Kills the group. A scan is slow on a busy computer, so also kills the processes that the previous scan found.
-    pub(super) fn kill(&mut self) {
+    pub fn kill(&mut self) {
         self.is_killed = true;
         self.signal_group(Signal::KILL);
         self.seen.iter().for_each(|process| process.signal(Signal::KILL));
@@ -99,7 +99,7 @@ impl Family {
 
     /// Signals the processes of a scan that is not older than `since`: after `kill` with SIGKILL, and otherwise with SIGTERM unless they
     /// have had it. Returns whether there are any, or `None` if the system has no list of processes.
-    pub(super) fn sweep(&mut self, since: Instant) -> Option<bool> {
+    pub fn sweep(&mut self, since: Instant) -> Option<bool> {
         self.seen = self.members(&family::processes(since)?);
         for process in &self.seen {
             if self.is_killed {
@@ -113,7 +113,7 @@ impl Family {
     }
 
     /// Returns a live process that `is_wanted`, and signals none. Without a list of processes, the group stands for its members.
-    pub(super) fn find(&self, is_wanted: impl Fn(&Process) -> bool) -> Option<Pid> {
+    pub fn find(&self, is_wanted: impl Fn(&Process) -> bool) -> Option<Pid> {
         // A scan can miss a process that is just starting.
         (0..2).find_map(|_| match family::processes(Instant::now()) {
             Some(all) => self.members(&all).into_iter().find(&is_wanted).map(|process| process.pid()),
@@ -142,7 +142,7 @@ impl Family {
     }
 
     /// Returns true if the group has a process that can be signalled. Linux counts zombies, whereas macOS returns EPERM for them.
-    pub(super) fn has_group(&self) -> bool {
+    pub fn has_group(&self) -> bool {
         let test = if self.shares_group { test_kill_process } else { test_kill_process_group };
         self.group.is_some_and(|group| test(group).is_ok())
     }

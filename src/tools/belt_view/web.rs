@@ -8,12 +8,12 @@ use tokio::sync::watch;
 
 use super::args::Args;
 use super::document::{assemble, content_security_policy};
-use crate::command::{Failure, Output, ready, signals};
-use crate::tools::at;
 use crate::tools::node::Listen;
+use netbelt_base::helpers::at;
+use netbelt_cli::{Failure, Output, ready, signals};
 use netbelt_client::view::{Frame, POLL_INTERVAL, Watcher};
-use netbelt_node::http::feed::Feed;
-use netbelt_node::http::page::Page;
+use netbelt_node::http::monitoring::feed::Feed;
+use netbelt_node::http::monitoring::page::Page;
 
 const NAME: &str = "belt-view";
 const PAGE: &str = include_str!("page.html");

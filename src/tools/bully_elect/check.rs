@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::command::args;
-use crate::pool::guard::command::GuardedCommand;
+use crate::guard::command::GuardedCommand;
+use netbelt_cli::args;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct CheckOptions {

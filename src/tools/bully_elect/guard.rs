@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::args::{Args, NAME};
-use crate::pool::guard::command::CommandSpec;
+use crate::guard::command::CommandSpec;
 
 pub(super) fn command_spec(args: &Args) -> Option<CommandSpec> {
     let config = args.config();

@@ -4,11 +4,11 @@ use clap::Subcommand;
 
 use super::args::{Args, NAME};
 use super::{serve, status};
-use crate::command::{Common, Failure, Output, Tool};
-use crate::pool::guard::watchdog::{GUARD, LAUNCH};
+use crate::guard::watchdog::{GUARD, LAUNCH};
 use crate::tools::guard::{self, GuardOptions, LaunchOptions};
 use crate::tools::invocation::node_invocation;
 use crate::tools::{keygen, status_table};
+use netbelt_cli::{Common, Failure, Output, Tool};
 
 #[derive(Debug, Subcommand)]
 enum Action {

@@ -4,10 +4,10 @@ use netbelt_client::documents::stamped;
 use serde_json::{Value, json};
 
 use super::supervisor::{EndedBy, Report};
-use crate::bully::{Event, Id, Rule, Term};
-use crate::command::events::Events;
-use crate::command::{Failure, Output};
-use crate::pool::guard::protocol::CommandExit;
+use crate::guard::protocol::CommandExit;
+use netbelt_cli::events::Events;
+use netbelt_cli::{Failure, Output};
+use netbelt_protocols::bully::{Event, Id, Rule, Term};
 
 /// Prints events without blocking on a slow reader. Cheap to clone.
 #[derive(Clone, Debug)]

@@ -1,7 +1,8 @@
 //! Runs a `bully-elect` node and its command.
 
-use netbelt_node::node::bully::{self, Config};
-use netbelt_node::node::{Error, Site};
+use netbelt_node::bully::start;
+use netbelt_node::bully::start::Config;
+use netbelt_node::runtime::{Error, Site};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -10,12 +11,12 @@ use super::failures::Failures;
 use super::report::Reporter;
 use super::standby::Standby;
 use super::supervisor::{Supervisor, SupervisorContext};
-use crate::bully::{Event, Term};
-use crate::command::{Failure, Kind, Output, ready, signals};
-use crate::defaults::DRAIN;
 use crate::tools::guard::check_program;
 use crate::tools::node::{Listen, node_failure};
-use netbelt_node::http::bully::name_of;
+use netbelt_cli::{Failure, Kind, Output, ready, signals};
+use netbelt_node::bully::api::name_of;
+use netbelt_protocols::bully::{Event, Term};
+use netbelt_wire::defaults::DRAIN;
 
 /// Allows for the elections that a node has missed.
 const UNSEEN_TERMS: u64 = 1000;
@@ -84,7 +85,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
             tracing::error!("this node exits although its command still runs: the guard will end the command");
         }
     };
-    let (node, handle, epoch) = bully::start(site, config, on_event, on_stop).map_err(failure)?;
+    let (node, handle, epoch) = start::start(site, config, on_event, on_stop).map_err(failure)?;
     ready::announce_node(output, NAME, args.id.0, addr, None, args.ready_file.as_deref())?;
 
     let printer = reporter.clone();

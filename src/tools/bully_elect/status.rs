@@ -6,13 +6,13 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::args::{NAME, id};
-use crate::bully::Id;
-use crate::command::signals::interruptible;
-use crate::command::{Failure, Kind, Output, args};
-use crate::defaults::{STATUS_TIMEOUT, WAIT_PAUSE};
 use crate::tools::client;
 use crate::tools::key_options::KeyFiles;
 use crate::tools::status_table::{StatusTable, cell};
+use netbelt_cli::signals::interruptible;
+use netbelt_cli::{Failure, Kind, Output, args};
+use netbelt_protocols::bully::Id;
+use netbelt_wire::defaults::{STATUS_TIMEOUT, WAIT_PAUSE};
 
 pub(super) const EXAMPLES: &str = "Examples:\n  \
     bully-elect status 127.0.0.1:7101 127.0.0.1:7102 127.0.0.1:7103\n  \

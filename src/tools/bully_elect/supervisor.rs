@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use netbelt_base::backoff::Backoff;
 use netbelt_base::helpers::or_never;
-use netbelt_node::http::bully::CommandState;
+use netbelt_client::documents::CommandState;
 use netbelt_node::net::driver::{Handle, Stopped};
 use netbelt_protocols::bully::{Bully, Command, Event, Id, RoleName, Term};
-use netbelt_protocols::defaults::DRAIN;
+use netbelt_wire::defaults::DRAIN;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -25,9 +25,9 @@ use super::check::{CheckOptions, Checks, Verdict};
 use super::failures::{Failures, HEALTHY_RUN_TIME};
 use super::guard::command_spec;
 use super::standby::Standby;
-use crate::pool::guard::command::{CommandSpec, End, GuardedCommand, adopt_orphans};
-use crate::pool::guard::protocol::{CommandExit, Moment};
-use crate::pool::guard::watchdog::ExecError;
+use crate::guard::command::{CommandSpec, End, GuardedCommand, adopt_orphans};
+use crate::guard::protocol::{CommandExit, Moment};
+use crate::guard::watchdog::ExecError;
 
 /// If the leader's command exits, it is restarted after a delay. The delay grows exponentially within this range.
 const RESTART_PAUSE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(30);

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
-use crate::command::{Common, Failure, OrFail, Output, args, signals};
-use crate::kademlia::{Event, Item};
 use crate::tools::remedies::of_dht;
 use crate::tools::user_dir;
+use netbelt_cli::{Common, Failure, OrFail, Output, args, signals};
 use netbelt_node::dht::{self, Client, Config, Notice};
+use netbelt_protocols::kademlia::{Event, Item};
 
 mod trace;
 

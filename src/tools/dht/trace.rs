@@ -5,11 +5,11 @@ use std::io::Write;
 use netbelt_base::helpers::nanoseconds;
 use serde_json::json;
 
-use crate::command::Output;
-use crate::command::escape::escaped;
-use crate::command::measure::{microseconds, time};
-use crate::command::stdio;
-use crate::kademlia::Hop;
+use netbelt_cli::Output;
+use netbelt_cli::escape::escaped;
+use netbelt_cli::measure::{microseconds, time};
+use netbelt_cli::stdio;
+use netbelt_protocols::kademlia::Hop;
 
 /// Prints one queried node. The JSON form goes to stdout. The text form goes to stderr, because stdout is reserved for the value.
 pub(super) fn print_hop(hop: &Hop, output: &Output) {

@@ -6,10 +6,10 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::command::events::Events;
-use crate::command::{Failure, Output};
-use crate::kademlia::{Event, Family, Id, Kademlia};
-use crate::tools::counted;
+use netbelt_base::helpers::counted;
+use netbelt_cli::events::Events;
+use netbelt_cli::{Failure, Output};
+use netbelt_protocols::kademlia::{Event, Family, Id, Kademlia};
 
 /// Minimum interval between warnings that the store is full.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);

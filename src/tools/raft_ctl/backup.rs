@@ -4,12 +4,12 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
-use crate::command::signals::interruptible;
-use crate::command::{Failure, Kind, Output};
 use crate::tools::backup_target::{BackupTarget, is_stdout};
 use crate::tools::remedies::{of_backup, of_client};
+use netbelt_cli::signals::interruptible;
+use netbelt_cli::{Failure, Kind, Output};
 use netbelt_client::{BackupInfo, Client, Error};
-use netbelt_node::admin::backup::copy;
+use netbelt_node::raft::admin::backup::copy;
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \

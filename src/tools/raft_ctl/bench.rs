@@ -6,13 +6,14 @@ use std::rc::Rc;
 use serde_json::{Value, json};
 
 use super::status;
-use crate::command::escape::escaped;
-use crate::command::measure::{self, Measured, Period};
-use crate::command::{Failure, Kind, Output};
-use crate::defaults::MAX_VALUE_BYTES;
 use crate::tools::remedies::of_client;
+use netbelt_cli::escape::escaped;
+use netbelt_cli::measure;
+use netbelt_cli::measure::{Measured, Period};
+use netbelt_cli::{Failure, Kind, Output};
 use netbelt_client::Client;
-use netbelt_node::admin::bench::{Load, ResponseStats, Tally};
+use netbelt_node::raft::admin::bench::{Load, ResponseStats, Tally};
+use netbelt_wire::defaults::MAX_VALUE_BYTES;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Options {
@@ -96,7 +97,7 @@ fn report(options: &Options, tally: &Tally, seconds: f64, signal: Option<u8>, ou
     }
     output.result(&summary, || lines.join("\n"))?;
     match signal {
-        Some(signal) => Err(crate::tools::interrupted(signal)),
+        Some(signal) => Err(netbelt_cli::helpers::interrupted(signal)),
         None if tally.operations() == 0 => {
             let kind = if tally.is_full { Kind::Peer } else { Kind::NoLeader };
             Err(Failure::new(kind, format!("no request was answered: {error}")))

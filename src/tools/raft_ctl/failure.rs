@@ -1,7 +1,7 @@
 //! The remedies for failed writes and changes of members. `of_client` converts the other errors of the client.
 
-use crate::command::{Code, Failure, Kind};
 use crate::tools::remedies::of_client;
+use netbelt_cli::{Code, Failure, Kind};
 use netbelt_client::Error;
 
 pub(super) fn of_write(error: Error) -> Failure {

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::command::escape::escaped;
-use crate::command::events::Events;
-use crate::command::{Code, Failure, Kind, Output, args};
-use crate::pool::guard::command::CommandSpec;
-use crate::pool::guard::once::{self, Children, Outcome, Signals};
-use crate::pool::guard::protocol::CommandExit;
-use crate::pool::guard::watchdog::Error;
+use crate::guard::command::CommandSpec;
+use crate::guard::once;
+use crate::guard::once::{Children, Outcome, Signals};
+use crate::guard::protocol::CommandExit;
+use crate::guard::watchdog::Error;
+use netbelt_cli::escape::escaped;
+use netbelt_cli::events::Events;
+use netbelt_cli::{Code, Failure, Kind, Output, args};
 use netbelt_client::{Lock, LockOptions};
 
 /// SIGKILL comes this part of the time to live before the lease can end, because killing takes time and clocks drift.

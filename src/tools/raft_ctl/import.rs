@@ -7,12 +7,13 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::restore::progress_bar;
-use crate::command::signals::Signals;
-use crate::command::{Code, Failure, Kind, OrFail, Output};
 use crate::tools::remedies::of_client;
+use netbelt_cli::signals::Signals;
+use netbelt_cli::{Code, Failure, Kind, OrFail, Output};
 use netbelt_client::Client;
-use netbelt_node::admin::import::{self, Access, Endpoint, ImportError, Progress};
 use netbelt_node::net::x509;
+use netbelt_node::raft::admin::import;
+use netbelt_node::raft::admin::import::{Access, Endpoint, ImportError, Progress};
 
 const PERMISSION_DENIED: u8 = 7;
 const ADD_AUTHORITY: &str =
@@ -38,7 +39,7 @@ pub(super) struct Options {
     #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE")]
     cacert: Option<PathBuf>,
     /// Use TLS, and accept any certificate of etcd
-    #[arg(long, env = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY", value_parser = crate::command::args::switch)]
+    #[arg(long, env = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY", value_parser = netbelt_cli::args::switch)]
     insecure_skip_tls_verify: bool,
     /// Client certificate for etcd
     #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", requires = "cert_key")]
@@ -121,7 +122,7 @@ pub(super) async fn run(client: &Client, options: Options, output: &Output) -> R
             switch.cancel();
             std::future::pending::<()>().await;
         }
-        crate::tools::interrupted(signal)
+        netbelt_cli::helpers::interrupted(signal)
     };
     let result = tokio::select! {
         result = import::run(client, access, force, follow.then(|| switch.cancelled()), &report) => {

@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 use super::failure::of_write;
 use super::input::{self, key};
 use super::spool::Spool;
-use crate::command::escape::{escaped_bytes, harmless_bytes};
-use crate::command::{Failure, Output, args};
-use crate::defaults::{LIST_LIMIT, MAX_LIST_LIMIT};
 use crate::tools::remedies::of_client;
+use netbelt_cli::escape::{escaped_bytes, harmless_bytes};
+use netbelt_cli::{Failure, Output, args};
 use netbelt_client::binary::with_bytes;
 use netbelt_client::{Client, Condition, Item, LeaseId, Lifetime};
+use netbelt_wire::defaults::{LIST_LIMIT, MAX_LIST_LIMIT};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Set {

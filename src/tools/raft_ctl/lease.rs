@@ -7,10 +7,10 @@ use humantime::format_duration;
 use serde_json::{Value, json};
 
 use super::failure::of_write;
-use crate::command::escape::escaped_bytes;
-use crate::command::signals::interruptible;
-use crate::command::{Code, Failure, Kind, Output, args};
 use crate::tools::remedies::of_client;
+use netbelt_cli::escape::escaped_bytes;
+use netbelt_cli::signals::interruptible;
+use netbelt_cli::{Code, Failure, Kind, Output, args};
 use netbelt_client::binary::with_bytes;
 use netbelt_client::{Client, Lease, LeaseId};
 

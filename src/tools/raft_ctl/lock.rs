@@ -7,12 +7,12 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::holder::{self, Job, Reporter};
-use crate::command::escape::{escaped, escaped_bytes};
-use crate::command::signals::interruptible;
-use crate::command::{Code, Failure, Kind, OrFail, Output, args};
-use crate::pool::guard::once::{Children, Signals};
+use crate::guard::once::{Children, Signals};
 use crate::tools::guard::check_program;
 use crate::tools::remedies::of_client;
+use netbelt_cli::escape::{escaped, escaped_bytes};
+use netbelt_cli::signals::interruptible;
+use netbelt_cli::{Code, Failure, Kind, OrFail, Output, args};
 use netbelt_client::binary::with_bytes;
 use netbelt_client::{Client, Contender, Lock, LockOptions};
 use netbelt_protocols::kv::lock::MAX_NAME_BYTES;

@@ -4,10 +4,10 @@ use clap::Subcommand;
 use serde_json::json;
 
 use super::failure::of_members;
-use crate::command::{Failure, Kind, Output, args};
-use crate::node_id::NodeId;
 use crate::tools::status_table::cell;
+use netbelt_cli::{Failure, Kind, Output, args};
 use netbelt_client::{Added, Client, Error, Request};
+use netbelt_wire::node_id::NodeId;
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(
@@ -73,7 +73,7 @@ impl Options {
 
 fn member(text: &str) -> Result<(NodeId, String), String> {
     let (id, addr) = text.split_once('=').ok_or("must be ID=HOST:PORT")?;
-    let id = id.parse().map_err(|error: crate::node_id::InvalidNodeId| error.to_string())?;
+    let id = id.parse().map_err(|error: netbelt_wire::node_id::InvalidNodeId| error.to_string())?;
     Ok((id, args::node_address(addr)?))
 }
 

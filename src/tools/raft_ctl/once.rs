@@ -11,12 +11,12 @@ use tokio::time::{Instant, sleep};
 
 use super::holder::{self, Job, Reporter};
 use super::record::{Record, Round, Run, Status};
-use crate::command::escape::escaped;
-use crate::command::{Code, Failure, Kind, OrFail, Output, args};
-use crate::pool::guard::once::{Children, Signals};
+use crate::guard::once::{Children, Signals};
 use crate::tools::guard::check_program;
 use crate::tools::remedies::of_client;
 use netbelt_base::helpers::{timestamp, unix_time};
+use netbelt_cli::escape::escaped;
+use netbelt_cli::{Code, Failure, Kind, OrFail, Output, args};
 use netbelt_client::{Client, Error, Field, Lock, LockOptions, Op, Relation, Txn};
 
 const MINUTE: u64 = 60;

@@ -7,15 +7,16 @@ use std::sync::Arc;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::json;
 
-use crate::command::signals::Signals;
-use crate::command::{Failure, Kind, OrFail, Output};
 use crate::tools::backup_source;
 use crate::tools::remedies::{of_client, of_restore};
 use netbelt_base::threads;
+use netbelt_cli::signals::Signals;
+use netbelt_cli::{Failure, Kind, OrFail, Output};
 use netbelt_client::Client;
-use netbelt_node::admin::backup::{Backup, Contents, RestoreError};
-use netbelt_node::admin::restore::{self, Restored};
 use netbelt_node::identity::random_id::RandomId;
+use netbelt_node::raft::admin::backup::{Backup, Contents, RestoreError};
+use netbelt_node::raft::admin::restore;
+use netbelt_node::raft::admin::restore::Restored;
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "The restore is atomic. raft-node restore creates a new cluster instead.\n\n\
@@ -73,15 +74,16 @@ pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> 
     let mut signals = Signals::install()?;
     let (mut backup, contents) = tokio::select! {
         verified = open_verified(&options.file) => verified?.map_err(of_restore)?,
-        signal = signals.stop() => return Err(crate::tools::interrupted(signal)),
+        signal = signals.stop() => return Err(netbelt_cli::helpers::interrupted(signal)),
     };
     let total = contents.keys();
     let bar = progress_bar(total, output);
     let counter = bar.clone();
-    let restoring = restore::raft(client, &mut backup, contents, options.force, Arc::new(move |_| counter.inc(1)));
+    let restoring =
+        restore::restore_verified(client, &mut backup, contents, options.force, Arc::new(move |_| counter.inc(1)));
     let result = tokio::select! {
         result = restoring => result.map_err(of_restore),
-        signal = signals.stop() => Err(crate::tools::interrupted(signal)),
+        signal = signals.stop() => Err(netbelt_cli::helpers::interrupted(signal)),
     };
     let sent = bar.position(); // finishing the bar moves it to the end
     bar.finish_and_clear();

@@ -4,8 +4,8 @@ use std::io::{self, Read, Seek, Write};
 
 use tempfile::SpooledTempFile;
 
-use crate::command::{Failure, OrFail, Output};
 use netbelt_base::threads;
+use netbelt_cli::{Failure, OrFail, Output};
 
 /// More output waits in a temporary file, because this process may share its memory with a node.
 const MAX_MEMORY: usize = 8 << 20;

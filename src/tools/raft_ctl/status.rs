@@ -8,16 +8,17 @@ use console::Alignment::{Left, Right};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::command::escape::escaped;
-use crate::command::signals::{self, Signals};
-use crate::command::{Failure, Kind, Output, args};
-use crate::defaults::STATUS_TIMEOUT;
 use crate::tools::client::has_answered;
 use crate::tools::remedies::of_client;
 use crate::tools::status_table::{Table, UNREACHABLE, cell};
 use netbelt_base::address::resolve;
 use netbelt_base::helpers::timestamp;
+use netbelt_cli::escape::escaped;
+use netbelt_cli::signals;
+use netbelt_cli::signals::Signals;
+use netbelt_cli::{Failure, Kind, Output, args};
 use netbelt_client::{Client, Error, Status, Statuses};
+use netbelt_wire::defaults::STATUS_TIMEOUT;
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::failure::of_write;
 use super::input;
 use super::keys::{deleted_keys, row};
-use crate::command::{Failure, Kind, OrFail, Output};
+use netbelt_cli::{Failure, Kind, OrFail, Output};
 use netbelt_client::{Client, OpResult};
 
 #[derive(Debug, clap::Args)]

@@ -3,10 +3,10 @@
 use std::fs::{self, File};
 use std::io::ErrorKind;
 
-use crate::command::{Failure, Kind};
-use crate::pool::quote::quote;
 use crate::tools::default_nodes;
+use netbelt_cli::{Failure, Kind};
 use netbelt_client::Error;
+use netbelt_pool::quote::quote;
 
 const SETTINGS: &str = "/etc/netbelt/raft-node.env";
 const KEY: &str = "/etc/netbelt/belt.key";

@@ -5,11 +5,11 @@ use std::os::unix::ffi::OsStrExt;
 
 use serde_json::{Value, json};
 
-use crate::command::batch::Batch;
-use crate::command::escape::escaped_bytes;
-use crate::command::signals::interruptible;
-use crate::command::{Failure, Kind, Output, closed};
 use crate::tools::remedies::of_client;
+use netbelt_cli::batch::Batch;
+use netbelt_cli::escape::escaped_bytes;
+use netbelt_cli::signals::interruptible;
+use netbelt_cli::{Failure, Kind, Output, closed};
 use netbelt_client::binary::with_bytes;
 use netbelt_client::{Change, Client};
 

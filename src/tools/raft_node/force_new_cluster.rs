@@ -7,23 +7,25 @@ use std::time::Duration;
 
 use netbelt_base::helpers::unix_time;
 use netbelt_client::documents::stamped;
-use netbelt_node::node::raft::{self, LogContents};
+use netbelt_node::raft::start;
+use netbelt_node::raft::start::LogContents;
 use netbelt_protocols::kv::versions::skip_target;
 use netbelt_protocols::raft::Seat;
 use serde_json::json;
 
 use super::args::Args;
 use super::{dump, layout};
-use crate::command::{Code, Failure, Kind, OrFail, Output, Tool};
-use crate::node_id::NodeId;
-use crate::raft::{Checkpoint, HardState, Member, Position};
-use crate::replicated::PROTOCOL;
+use crate::tools::client;
 use crate::tools::node::{data_dir_failure, node_failure};
-use crate::tools::{client, entropy};
+use netbelt_cli::helpers::entropy;
+use netbelt_cli::{Code, Failure, Kind, OrFail, Output, Tool};
 use netbelt_client::tls::Keyring;
 use netbelt_client::{Client, Error};
 use netbelt_node::identity::data_dir::Remains;
 use netbelt_node::identity::random_id::{MemberAddr, RandomId};
+use netbelt_protocols::raft::{Checkpoint, HardState, Member, Position};
+use netbelt_protocols::replicated::PROTOCOL;
+use netbelt_wire::node_id::NodeId;
 
 /// Timeout of the status request to each of the other members.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,11 +35,11 @@ pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
     let (id, dir) = (args.id(), layout::locate(&args.data_dir(), false)?);
     let keyring = args.peer_certificates.keyring()?.or(args.security.keys.keyring()?);
     let remains = Remains::take(&dir, Args::NAME, id.as_str()).map_err(data_dir_failure)?;
-    let LogContents { machine, committed } = raft::read(&remains).map_err(node_failure)?;
+    let LogContents { machine, committed } = start::read(&remains).map_err(node_failure)?;
     let raft = machine.raft();
     let (last, hard_state) = (raft.log().last(), raft.hard_state());
     let given = args.others().map(|peer| (peer.id, peer.addr.clone())).collect();
-    let mut others = raft::member_addrs(&remains, raft.configuration(), &given);
+    let mut others = start::member_addrs(&remains, raft.configuration(), &given);
     let mut members = raft.configuration().members().clone();
     members.retain(|_, member| Seat::vacant(&member.addr).is_none());
     let state = machine.into_state(last.index).or_fail(Kind::Local)?;
@@ -70,7 +72,7 @@ pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
     let configuration = [(id, Member { voter: true, addr: own.to_string() })].into_iter().collect();
     let checkpoint = Checkpoint { hard_state: HardState { voted_for: None, ..hard_state }, last, configuration };
     let state = state.moved_and_skipped_to(new_cluster.0, skip_target(version, unix_time()));
-    if let Err(error) = raft::write_snapshot(&log, state, checkpoint) {
+    if let Err(error) = start::write_snapshot(&log, state, checkpoint) {
         remains.give_up();
         return Err(node_failure(error));
     }

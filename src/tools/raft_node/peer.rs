@@ -1,7 +1,7 @@
 //! Parses the `--peer` option.
 
-use crate::node_id::{InvalidNodeId, NodeId};
 use crate::tools::replica_node::peer;
+use netbelt_wire::node_id::{InvalidNodeId, NodeId};
 
 /// A member from the `--peer` option.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use crate::command::{Output, bar};
+use netbelt_cli::{Output, bar};
 
 /// Shows the bar on a terminal until it is dropped.
 pub(super) struct Bar(ProgressBar);
@@ -20,7 +20,7 @@ impl Bar {
         Self(progress)
     }
 
-    /// Returns a [`Progress`](netbelt_node::admin::progress::Progress) for another thread. It is cheap enough to be called for each key.
+    /// Returns a [`Progress`](netbelt_node::raft::admin::progress::Progress) for another thread. It is cheap enough to be called for each key.
     pub(super) fn reporter(&self) -> impl FnMut(&'static str, u64, u64) + Send + use<> {
         let (progress, mut current, mut next) = (self.0.clone(), "", 0);
         move |step, done, total| {

@@ -9,18 +9,19 @@ use netbelt_base::threads;
 use netbelt_node::disk;
 use netbelt_node::identity::data_dir::{Fresh, Named, Origin};
 use netbelt_node::identity::random_id::{MemberAddr, RandomId};
-use netbelt_node::node::Error;
-use netbelt_node::node::raft::{self, restored};
+use netbelt_node::raft::start;
+use netbelt_node::raft::start::restored;
+use netbelt_node::runtime::Error;
 use serde_json::json;
 
 use super::progress::Bar;
 use super::seeding::{Choices, Seeded, Seeding, Source};
-use crate::command::{Code, Failure, Kind, OrFail, Output, args, signals};
-use crate::node_id::NodeId;
-use crate::raft::{Configuration, Member, Record};
-use crate::replicated::PROTOCOL;
-use crate::tools::entropy;
 use crate::tools::node::{data_dir_failure, node_failure};
+use netbelt_cli::helpers::entropy;
+use netbelt_cli::{Code, Failure, Kind, OrFail, Output, args, signals};
+use netbelt_protocols::raft::{Configuration, Member, Record};
+use netbelt_protocols::replicated::PROTOCOL;
+use netbelt_wire::node_id::NodeId;
 
 /// How far the reading can go on while the disk flushes.
 const CHUNKS_AHEAD: usize = 16;
@@ -150,7 +151,7 @@ pub(super) async fn restore(plan: Plan, output: &Output) -> Result<(), Failure> 
     let write = move || {
         let reader = thread::Builder::new().spawn(read).or_fail(Kind::Local)?;
         fresh.mark_log(incarnation);
-        raft::write_log(&fresh.log(), [first].into_iter().chain(records))
+        start::write_log(&fresh.log(), [first].into_iter().chain(records))
             .map_err(|error| abandon(&fresh.log(), error))?;
         let (fingerprint, version) = reader.join().expect("the reader does not panic")?;
         let origin = Origin { fingerprint: RandomId(fingerprint), memory, named };

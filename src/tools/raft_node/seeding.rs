@@ -5,18 +5,18 @@ use std::path::Path;
 
 use bytes::Bytes;
 use netbelt_base::helpers::unix_time;
-use netbelt_node::admin::backup::{Backup, Contents, warn_if_stale};
-use netbelt_node::admin::etcd_file::{Keys, Snapshot, SnapshotError, is_database, is_from_netbelt};
-use netbelt_node::admin::progress::Progress;
-use netbelt_node::node::raft::restored;
+use netbelt_node::raft::admin::backup::{Backup, Contents, warn_if_stale};
+use netbelt_node::raft::admin::etcd_file::{Keys, Snapshot, SnapshotError, is_database, is_from_netbelt};
+use netbelt_node::raft::admin::progress::Progress;
+use netbelt_node::raft::start::restored;
 use netbelt_protocols::kv::EncodedRequest;
 use netbelt_protocols::kv::exact_seed::ExactSeed;
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::versions::{LONG, skip_target};
 
-use crate::command::{Failure, Kind};
 use crate::tools::backup_source;
 use crate::tools::remedies::of_restore;
+use netbelt_cli::{Failure, Kind};
 
 /// Keeps the revisions short enough for Lua.
 const MAX_BUMP: u64 = 10_000_000_000_000;

@@ -2,8 +2,8 @@
 
 use netbelt_node::dht::Error;
 
-use crate::command::helpers::bind_failure;
-use crate::command::{Code, Failure, Kind};
+use netbelt_cli::helpers::bind_failure;
+use netbelt_cli::{Code, Failure, Kind};
 
 pub(crate) fn of_dht(error: Error) -> Failure {
     let (kind, remedy) = match error {

@@ -1,10 +1,10 @@
 //! Adds remedies to the errors of the client. These name raft-ctl, so other tools do without them.
 
-use crate::command::{Code, Failure, Kind};
+use netbelt_cli::{Code, Failure, Kind};
 use netbelt_client::ClientError::{Connect, Lost};
 use netbelt_client::{BackupError, Error};
-use netbelt_node::admin::backup::RestoreError;
 use netbelt_node::net::x509::is_tls_error;
+use netbelt_node::raft::admin::backup::RestoreError;
 
 pub(crate) fn of_client(error: Error) -> Failure {
     let remedy = match &error {

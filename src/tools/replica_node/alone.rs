@@ -8,9 +8,9 @@ use netbelt_client::tls::Keyring;
 use netbelt_node::identity::data_dir::Remains;
 
 use super::args::{Args, NAME};
-use crate::command::Failure;
-use crate::replica::Rule;
 use crate::tools::client;
+use netbelt_cli::Failure;
+use netbelt_protocols::replica::Rule;
 
 /// Fails if a node without an ID has the directory of a member.
 pub(super) fn check_bare(args: &Args) -> Result<(), Failure> {

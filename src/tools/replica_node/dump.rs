@@ -1,10 +1,10 @@
 //! `replica-node dump`: prints all keys and their values.
 
 use super::args::NAME;
-use crate::command::signals::interruptible;
-use crate::command::{Failure, Kind, Output, args};
 use crate::tools::client::{self, status_failure};
 use crate::tools::key_options::KeyFiles;
+use netbelt_cli::signals::interruptible;
+use netbelt_cli::{Failure, Kind, Output, args};
 use netbelt_client::Error;
 use netbelt_client::http::connection::ClientError;
 

@@ -7,10 +7,10 @@ use serde::de::IgnoredAny;
 use tempfile::SpooledTempFile;
 
 use super::newest::{Index, Position, Selection};
-use crate::command::{Failure, Kind, OrFail};
-use crate::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use netbelt_base::{line_reader, text};
-use netbelt_node::http::replica::batch::Line;
+use netbelt_cli::{Failure, Kind, OrFail};
+use netbelt_node::replica::api::batch::Line;
+use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
 const MAX_LINE_BYTES: usize = 2 * MAX_VALUE_BYTES;
 /// More lines wait in a temporary file.

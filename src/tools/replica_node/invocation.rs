@@ -4,9 +4,9 @@ use clap::Subcommand;
 
 use super::args::{Args, NAME};
 use super::{dump, rejected, restore, serve, status};
-use crate::command::{Common, Failure, Output, Tool};
 use crate::tools::invocation::node_invocation;
 use crate::tools::{health, keygen, status_table};
+use netbelt_cli::{Common, Failure, Output, Tool};
 
 #[derive(Debug, Subcommand)]
 enum Action {

@@ -1,7 +1,7 @@
 //! Parses the `--peer` option.
 
-use crate::command::args;
-use crate::node_id::{InvalidNodeId, NodeId};
+use netbelt_cli::args;
+use netbelt_wire::node_id::{InvalidNodeId, NodeId};
 
 /// A node from the `--peer` option.
 #[derive(Clone, Debug, PartialEq, Eq)]

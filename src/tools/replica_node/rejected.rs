@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::args::NAME;
-use crate::command::{Failure, OrFail, Output, escape};
 use crate::tools::node::data_dir_failure;
-use netbelt_node::http::replica::rejected::RejectedFiles;
+use netbelt_cli::{Failure, OrFail, Output, escape};
 use netbelt_node::identity::data_dir;
+use netbelt_node::replica::api::rejected::RejectedFiles;
 
 /// Print the writes that a node rolled back because its leader did not have them
 #[derive(Clone, Debug, clap::Args)]

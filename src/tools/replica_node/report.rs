@@ -1,9 +1,9 @@
 //! The events of a node as text.
 
-use netbelt_node::node::replica::Report;
+use netbelt_node::replica::start::Report;
 
-use crate::node_id::NodeId;
-use crate::replica::{Event, RoleName};
+use netbelt_protocols::replica::{Event, RoleName};
+use netbelt_wire::node_id::NodeId;
 
 pub(super) fn text(id: NodeId, report: Report<'_>) -> String {
     match report {

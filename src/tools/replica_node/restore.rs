@@ -11,12 +11,14 @@ use serde_json::json;
 
 use super::args::NAME;
 use super::dump_lines::{Dump, End, unreadable};
-use crate::command::signals::interruptible;
-use crate::command::{Failure, Kind, OrFail, Output, args, stdio};
+use crate::tools::client;
 use crate::tools::key_options::KeyFiles;
-use crate::tools::{client, counted};
+use netbelt_base::helpers::counted;
+use netbelt_cli::signals::interruptible;
+use netbelt_cli::{Failure, Kind, OrFail, Output, args, stdio};
 use netbelt_client::Error;
-use netbelt_node::admin::restore::{self, OnDone};
+use netbelt_node::bulk::writers::OnDone;
+use netbelt_node::replica::restore;
 
 /// Write the keys of a dump, or writes that were rolled back, to the leader
 #[derive(Clone, Debug, clap::Args)]
@@ -78,7 +80,7 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
     let counts = Arc::new([0, 0, 0].map(AtomicU64::new));
     let counters = Arc::clone(&counts);
     let on_done: OnDone = Arc::new(move |done| _ = counters[done as usize].fetch_add(1, Ordering::Relaxed));
-    let work = async { restore::replica(&client, writes, options.force, is_dump, &on_done).await.map_err(failure) };
+    let work = async { restore::write_lines(&client, writes, options.force, is_dump, &on_done).await.map_err(failure) };
     let result = interruptible(work).await.and(unread);
     let [written, deleted, kept] = counts.each_ref().map(|count| count.load(Ordering::Relaxed));
     let done = written + deleted + kept;

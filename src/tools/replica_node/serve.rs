@@ -4,15 +4,16 @@ use std::sync::Arc;
 
 use netbelt_client::Client;
 use netbelt_client::tls::Keyring;
-use netbelt_node::node::replica::{self, ChangeError, Config, Print};
-use netbelt_node::node::{Error, Site};
+use netbelt_node::replica::start;
+use netbelt_node::replica::start::{ChangeError, Config, Print};
+use netbelt_node::runtime::{Error, Site};
 
 use super::args::{Args, NAME, config_failure};
 use super::{alone, report};
-use crate::command::events::Events;
-use crate::command::{Failure, Kind, Output, ready, signals};
-use crate::replica::Scaling;
 use crate::tools::node::{Listen, node_failure};
+use netbelt_cli::events::Events;
+use netbelt_cli::{Failure, Kind, Output, ready, signals};
+use netbelt_protocols::replica::Scaling;
 
 /// Runs a node until it receives a stop signal.
 pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
@@ -62,7 +63,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let lines = events.clone();
     let print: Print =
         Arc::new(move |report, json| lines.put(if is_json { json.to_string() } else { report::text(id, report) }));
-    let node = replica::start(site, config, print).map_err(failure)?;
+    let node = start::start(site, config, print).map_err(failure)?;
     ready::announce_node(output, NAME, id.as_str(), addr, None, args.ready_file.as_deref())?;
     let result = node.await;
     events.finish().await;

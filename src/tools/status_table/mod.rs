@@ -8,11 +8,11 @@ use console::Alignment::{Left, Right};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::command::escape::escaped;
-use crate::command::signals::interruptible;
-use crate::command::{Failure, Kind, Output, args};
 use crate::tools::key_options::KeyFiles;
 pub(super) use layout::{Column, Table, grid};
+use netbelt_cli::escape::escaped;
+use netbelt_cli::signals::interruptible;
+use netbelt_cli::{Failure, Kind, Output, args};
 use netbelt_client::documents::{BullyStatus, read};
 use netbelt_client::{Error, Status};
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use netbelt_protocols::defaults::CONNECT_TIMEOUT;
+use netbelt_wire::defaults::CONNECT_TIMEOUT;
 
 use crate::common::cluster::{Cluster, assert_no_leader, status, wait_for_health};
 use crate::common::http::{self, set_body};

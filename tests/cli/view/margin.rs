@@ -5,10 +5,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use netbelt_client::Status;
 use netbelt_protocols::kv::command::{Operation, SessionRequest};
-use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replica::{Ask, Command, Config, Event, Replica, Replication, RequestId, RoleName, Rule};
 use netbelt_sim::trace::Keep;
 use netbelt_sim::world::{Occurrence, World};
+use netbelt_wire::node_id::NodeId;
 use serde_json::json;
 
 const SETTLING_TIME: Duration = Duration::from_secs(30);

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use super::client::Client;
 use super::error::{Error, nodes};
 use super::handle::{NodeHandle, run_all};
-use netbelt_protocols::defaults::DHT_CHUNK_TRIES;
 use netbelt_protocols::dht::large::{Damaged, Index};
 use netbelt_protocols::dht::name::Address;
 use netbelt_protocols::dht::unquoted;
 use netbelt_protocols::kademlia::{Found, Id, Item, Search, mutable_target};
+use netbelt_wire::defaults::DHT_CHUNK_TRIES;
 
 /// A value with the details of its search.
 #[doc(hidden)]

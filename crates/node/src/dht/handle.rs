@@ -16,11 +16,11 @@ use super::error::Error;
 use crate::net::driver::{Driver, Handle, Stopped};
 use crate::net::udp::Udp;
 use crate::net::writer::NoJournal;
-use netbelt_protocols::defaults::DHT_TIMEOUT;
 use netbelt_protocols::dht::record::InvalidRecord;
 use netbelt_protocols::kademlia::{
     Command, Event, Family, Found, Id, Kademlia, Place, RequestId, Search, Store, Stored,
 };
+use netbelt_wire::defaults::DHT_TIMEOUT;
 
 /// Delay before a client repeats a search or a bootstrap attempt to which no node has responded.
 pub(super) const RETRY: Duration = Duration::from_millis(250);

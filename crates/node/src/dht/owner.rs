@@ -10,7 +10,7 @@ use ed25519_dalek::SigningKey;
 use super::error::Error;
 use netbelt_base::atomic_file::{AtomicFile, dir_of};
 use netbelt_protocols::dht::name;
-use netbelt_protocols::wire::hex;
+use netbelt_wire::hex;
 
 /// Maximum size of a key file. The key has 64 digits.
 const MAX_FILE_BYTES: usize = 4096;

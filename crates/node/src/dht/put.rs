@@ -9,12 +9,12 @@ use super::client::Client;
 use super::error::{Error, nodes, outcome};
 use super::handle::{NodeHandle, run_all};
 use netbelt_base::helpers::unix_time;
-use netbelt_protocols::defaults::DHT_CHUNK_TRIES;
 use netbelt_protocols::dht::large;
 use netbelt_protocols::dht::name::Address;
 use netbelt_protocols::kademlia::{
     Found, Id, Item, Place, Refusal, Search, Store, Stored, count_nodes, mutable_target,
 };
+use netbelt_wire::defaults::DHT_CHUNK_TRIES;
 
 /// By default, a write succeeds if this many nodes store the value. In a smaller network, all nodes must store it.
 const DHT_MIN_COPIES: usize = 3;

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::options::Options;
-use netbelt_protocols::defaults::DISK_STALL_TIMEOUT;
+use netbelt_wire::defaults::DISK_STALL_TIMEOUT;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

@@ -134,7 +134,7 @@ impl ReserveFile {
 
     /// Returns the number of bytes to reserve: 1.5 times the snapshot size plus half a segment, rounded up to whole log segments. The
     /// factor 1.5 leaves space for the client writes that arrive while the snapshot is being written (see
-    /// [`SNAPSHOT_PAUSE`](netbelt_protocols::defaults::SNAPSHOT_PAUSE)).
+    /// [`SNAPSHOT_PAUSE`](netbelt_wire::defaults::SNAPSHOT_PAUSE)).
     fn target_bytes(&self) -> u64 {
         let snapshot = self.reserve.0.snapshot_bytes.load(Ordering::Relaxed);
         let bytes = snapshot + snapshot / 2 + self.segment_bytes / 2;

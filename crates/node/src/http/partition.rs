@@ -9,8 +9,8 @@ use serde::Deserialize;
 
 use super::exchange::memory::Memory;
 use crate::http::exchange::request::{from_json, node_id};
-use crate::http::reply::{Refusal, Reply, json};
-use netbelt_protocols::node_id::NodeId;
+use crate::reply::{Refusal, Reply, json};
+use netbelt_wire::node_id::NodeId;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::exchange::memory::Memory;
 use crate::http::exchange::request::from_json;
-use crate::http::reply::{Refusal, Reply, json};
 use crate::identity::known_peers::KnownPeers;
+use crate::reply::{Refusal, Reply, json};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use netbelt_base::tcp::most_connections;
-use netbelt_protocols::defaults::{MAX_BACKUPS, MAX_UNCOMMITTED_BYTES, REPLICA_BACKLOG};
 use netbelt_protocols::memory::Limits;
+use netbelt_wire::defaults::{MAX_BACKUPS, MAX_UNCOMMITTED_BYTES, REPLICA_BACKLOG};
 
 use super::system_memory;
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use netbelt_protocols::memory::HistoryRoom;
-use netbelt_protocols::node_id::NodeId;
+use netbelt_wire::node_id::NodeId;
 
 use super::budget::Budget;
 

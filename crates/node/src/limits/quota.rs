@@ -17,17 +17,17 @@ use std::{fmt, fs};
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use netbelt_protocols::memory::DataSize;
-use netbelt_protocols::node_id::NodeId;
+use netbelt_wire::node_id::NodeId;
 use tokio::sync::watch;
 
 use super::budget::{Budget, data_on_volume};
 use super::fullness::Fullness;
 use super::offers::{Offer, Offers};
 use super::usage::{Bound, Usage, size};
-use crate::http::reply::Refusal;
 use crate::identity::files::LIMITS;
 use crate::net::header::parse_header;
 use crate::net::setting_names::SettingNames;
+use crate::reply::Refusal;
 use netbelt_base::atomic_file::AtomicFile;
 
 const HEADER: HeaderName = HeaderName::from_static("netbelt-max-data");

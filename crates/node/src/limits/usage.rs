@@ -4,11 +4,11 @@ use std::fmt;
 
 use hyper::StatusCode;
 use netbelt_protocols::memory::{DataSize, Limits};
-use netbelt_protocols::node_id::NodeId;
+use netbelt_wire::node_id::NodeId;
 
 use super::system_memory;
-use crate::http::monitoring::metrics::{Metric, gauge};
-use crate::http::reply::Refusal;
+use crate::metrics::{Metric, gauge};
+use crate::reply::Refusal;
 
 /// The cause of the tightest limit, with the member that has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

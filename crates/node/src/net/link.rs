@@ -27,9 +27,9 @@ use super::pulse::{Exchange, Pulse, Urgent};
 use super::session::{Session, SessionError};
 use netbelt_base::backoff::Backoff;
 pub use netbelt_client::http::socket::KEEP_ALIVE;
-use netbelt_protocols::defaults::{LINK_STABLE_AFTER, RECONNECT};
 use netbelt_protocols::protocol::{PART_BYTES, Protocol, Report};
-use netbelt_protocols::wire::{Wire, WireError};
+use netbelt_wire::defaults::{LINK_STABLE_AFTER, RECONNECT};
+use netbelt_wire::{Wire, WireError};
 
 /// A near peer is unreachable once the link to it has been down for this time. A shorter gap is a reconnect.
 pub(crate) const UNREACHABLE_AFTER: Duration = Duration::from_secs(1);

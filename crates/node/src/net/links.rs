@@ -14,7 +14,7 @@ use super::driver::{CONFIRM_INTERVAL, Handle};
 use super::link::{Outbox, Sign};
 use super::transport::Transport;
 use netbelt_protocols::protocol::{Audience, Observation, Protocol, Report};
-use netbelt_protocols::wire::Wire;
+use netbelt_wire::Wire;
 
 /// A driver that has not run for this time, beyond one heartbeat interval, is stuck. Its pulses then stop counting as contact.
 const DRIVER_STUCK: Duration = Duration::from_secs(1);

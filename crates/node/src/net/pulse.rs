@@ -15,7 +15,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio::time::Instant;
 
 use netbelt_protocols::protocol::Report;
-use netbelt_protocols::wire::WireError;
+use netbelt_wire::WireError;
 
 const PULSE: u8 = 0;
 const MESSAGE: u8 = 1;

@@ -24,10 +24,10 @@ use super::driver::Handle;
 use super::transport::Transport;
 use netbelt_base::address::canonical;
 use netbelt_base::bind::{BindError, bind_first};
-use netbelt_protocols::defaults::{UDP_RECEIVE_BATCH, UDP_SEND_BATCH};
 use netbelt_protocols::protocol::Protocol;
-use netbelt_protocols::wire::Wire;
 use netbelt_udp::receiver::{Destination, Details, Receiver, ask_for_buffer};
+use netbelt_wire::Wire;
+use netbelt_wire::defaults::{UDP_RECEIVE_BATCH, UDP_SEND_BATCH};
 
 /// Maximum size of a message received over UDP. It is larger than an Ethernet frame, because other programs send messages that large.
 const MAX_MESSAGE_DATAGRAM: usize = 4 << 10;

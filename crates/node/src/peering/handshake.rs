@@ -16,10 +16,10 @@ use super::dial_outcome::{REMOVED, rejection_in};
 use super::hello::{hello_in, introduce};
 use super::peers::Verdict;
 use super::upgrade::DialError;
-use crate::http::reply::{Refusal, Reply, error};
 use crate::identity::known_peers::{Hello, KnownPeers, PeerRejected};
 use crate::identity::random_id::MemberAddr;
-use netbelt_protocols::node_id::NodeId;
+use crate::reply::{Refusal, Reply, error};
+use netbelt_wire::node_id::NodeId;
 
 /// Error message for a peer that sends no identity headers.
 pub(crate) const NO_HELLO: &str =

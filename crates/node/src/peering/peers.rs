@@ -15,17 +15,17 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::upgrade::{self, Admission, Answered, DialError, PeerProtocol};
-use crate::http::reply::Reply;
 use crate::limits::offers::Offer;
 use crate::limits::quota::{Capacity, Quota};
 use crate::net::driver::Handle;
 use crate::net::lane::LaneKind;
 use crate::net::link::{self, Connection, Outbox, ReceiveError, Sign};
 use crate::net::session::Session;
-use netbelt_protocols::defaults::LINK_STABLE_AFTER;
-use netbelt_protocols::node_id::NodeId;
+use crate::reply::Reply;
 use netbelt_protocols::protocol::{Observation, Protocol};
-use netbelt_protocols::wire::Wire;
+use netbelt_wire::Wire;
+use netbelt_wire::defaults::LINK_STABLE_AFTER;
+use netbelt_wire::node_id::NodeId;
 
 const LANE: HeaderName = HeaderName::from_static("netbelt-lane");
 const URGENT: &str = "urgent";
@@ -216,13 +216,14 @@ mod tests {
 
     use super::upgrade::Version;
     use super::*;
-    use crate::http::server::{self, AsyncHandler};
+    use crate::http::connection::server;
+    use crate::http::connection::server::AsyncHandler;
     use crate::net::advertise::ServerAddress;
     use crate::net::driver::Driver;
     use crate::net::links::Links;
     use crate::net::writer::NoJournal;
     use netbelt_protocols::protocol::{Effects, Input, NoRecord, Time};
-    use netbelt_protocols::wire::{WireError, at_end};
+    use netbelt_wire::{WireError, at_end};
 
     const TEST_PROTOCOL: PeerProtocol = PeerProtocol { name: "netbelt-parrot", number: 7 };
 

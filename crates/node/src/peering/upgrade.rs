@@ -13,7 +13,7 @@
 //! netbelt-lane: urgent      only for the second connection
 //! ```
 //!
-//! If the response has status 101, the dialler starts to send [envelopes](netbelt_protocols::wire::envelope). If `netbelt-to` is not the
+//! If the response has status 101, the dialler starts to send [envelopes](netbelt_wire::envelope). If `netbelt-to` is not the
 //! receiver's name, the receiver rejects the request with a reason, so a mistake in `--peer` is found immediately. A protocol can add more
 //! headers, and checks them in its implementation of `Admission`.
 //!
@@ -37,7 +37,6 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_util::either::Either;
 
-use crate::http::reply::{Refusal, Reply, error, json};
 use crate::identity::data_dir::{FORMAT, VERSION};
 use crate::limits::quota::Quota;
 use crate::net::advertise::ServerAddress;
@@ -46,13 +45,14 @@ use crate::net::links::Links;
 use crate::net::session::Session;
 use crate::net::setting_names::SettingNames;
 use crate::net::x509;
+use crate::reply::{Refusal, Reply, error, json};
 use netbelt_base::address::without_zone;
 use netbelt_base::release::{OLDEST_PEER, is_too_old};
 use netbelt_client::http::NEEDS_KEY;
 use netbelt_client::http::dial::{self, ClientStream, Dialled, KeyMismatch};
 use netbelt_client::tls::Keyring;
-use netbelt_protocols::defaults::CONNECT_TIMEOUT;
-use netbelt_protocols::node_id::NodeId;
+use netbelt_wire::defaults::CONNECT_TIMEOUT;
+use netbelt_wire::node_id::NodeId;
 
 /// The path that peers dial.
 pub(crate) const PATH: &str = "/peer";

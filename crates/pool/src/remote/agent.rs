@@ -22,12 +22,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::messages::{self, Base64, Event, HEARTBEAT, Order, Request, Setup, VERSION};
 use crate::capture::{Capture, Lines, Live};
-use crate::files;
 use crate::process::{self, Environment, Extras, Limits, Streams};
 use crate::runner::ending::{AttemptResult, Status};
 use crate::runner::job;
 use crate::runner::local::Local;
 use crate::runner::workers::processors;
+use netbelt_base::files;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

@@ -9,8 +9,8 @@ use tokio::signal::unix::{Signal as Listener, SignalKind, signal};
 use tokio::time::{Instant, sleep};
 
 use crate::family::Process;
-use crate::files;
 use crate::groups::Groups;
+use netbelt_base::files;
 use netbelt_base::helpers::or_never;
 
 /// Installs a handler, unless this process has inherited the setting to ignore the signal.

@@ -3,7 +3,8 @@
 use std::num::NonZeroUsize;
 
 use crate::process_limit::Share;
-use crate::{Pool, files, process};
+use crate::{Pool, process};
+use netbelt_base::files;
 use netbelt_wire::defaults::WINDOW_PER_WORKER;
 
 use super::job::Work;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::thread::available_parallelism;
 
-use crate::files;
 use crate::size::Size;
+use netbelt_base::files;
 use netbelt_wire::defaults::MAX_WORKERS;
 
 /// Maximum size of a file with the number of workers.

@@ -12,7 +12,7 @@ use super::state::{Bully, Role};
 use super::types::{Id, Term};
 use crate::mutant;
 use crate::protocol::{Effects, Time};
-use crate::quorum::majority;
+use netbelt_wire::quorum::majority;
 
 /// Limits the term from a wrong clock to one that the peers accept.
 const MAX_CLOCK_TERM: u64 = (1 << 31) - 1;

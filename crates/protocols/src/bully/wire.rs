@@ -6,7 +6,8 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::message::{Body, Message, Promise, Reason};
 use super::types::{Id, Term};
-use crate::wire::{Wire, WireError, at_end, put_time, take_time};
+use crate::wire::{put_time, take_time};
+use netbelt_wire::{Wire, WireError, at_end};
 
 mod tag {
     //! The first byte of a message.

@@ -11,7 +11,7 @@ use ed25519_dalek::SigningKey;
 use sha2::{Digest, Sha256};
 
 use crate::kademlia::{Id, MAX_SALT};
-use crate::wire::hex;
+use netbelt_wire::hex;
 
 /// Maximum length of a name in bytes. A name should fit on one line.
 pub const MAX_NAME: usize = 255;

@@ -8,7 +8,7 @@ use thiserror::Error;
 use super::large::Index;
 use super::{MAX_STRING, unquoted};
 use crate::kademlia::{Id, Item, MAX_SALT, Signed};
-use crate::wire::hex;
+use netbelt_wire::hex;
 
 /// Maximum size of an item's bencoded value, which is the largest size that nodes store (BEP 44).
 const MAX_ITEM: usize = MAX_STRING + 5;

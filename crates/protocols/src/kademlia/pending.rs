@@ -49,13 +49,13 @@ pub(super) struct PendingQuery {
     pub(super) purpose: Purpose,
     pub(super) sent_at: Time,
     pub(super) state: State,
-    /// False if the query is exempt from the rate limit (`Pace`).
+    /// False if the query is exempt from the rate limit (`QueryRate`).
     pub(super) is_charged: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    /// The rate limit (`Pace`) delays the query.
+    /// The rate limit (`QueryRate`) delays the query.
     Queued,
     Sent,
     /// The query has timed out, but a late response is still accepted.

@@ -1,6 +1,6 @@
 //! Spreads the handover of items to nodes of other programs over time.
 //!
-//! libtorrent bans an address that sends 50 datagrams within ten seconds. [`Pace`](super::pace::Pace) keeps one node below that rate, but
+//! libtorrent bans an address that sends 50 datagrams within ten seconds. [`QueryRate`](super::query_rate::QueryRate) keeps one node below that rate, but
 //! all holders hand over at the same moment, and they may share an address. A node behind a NAT cannot know that. Each node therefore
 //! assumes that all nodes in its table share its address, and takes only its part of one query per second.
 

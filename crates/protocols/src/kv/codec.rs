@@ -13,7 +13,7 @@ use super::record::{Item, Record};
 use super::request::{LeaseInfo, OpResult, Rejection, Reply, Request};
 use super::staging::{Part, Plan, Restore, Scope, Staged, Staging, Summary};
 use super::txn::{Compare, Delete, Get, Lifetime, MAX_OPERATIONS, Op, Order, Put, Relation, Span, Target, Txn};
-use crate::wire::{WireError, at_end, put_sized, take_bool, take_sized};
+use netbelt_wire::{WireError, at_end, put_sized, take_bool, take_sized};
 
 /// Maximum nesting of lists. Each level of a valid transaction uses one of its operations, and a result adds a list of items.
 const MAX_DEPTH: usize = MAX_OPERATIONS + 2;

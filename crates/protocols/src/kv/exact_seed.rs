@@ -13,7 +13,7 @@ use super::record::{Item, Record};
 use super::sessions::Sessions;
 use super::snapshot::put_header;
 use super::store::{Store, Switch};
-use crate::defaults::CHUNK_BYTES;
+use netbelt_wire::defaults::CHUNK_BYTES;
 
 #[derive(Clone, Debug)]
 pub struct ExactSeed {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::leases::{LeaseId, SavedLease, check_ttl};
 use super::txn::{Lifetime, Put};
-use crate::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
+use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 /// Maximum number of leases and changes in an update, which is applied at once.
 pub const MAX_UPDATES: usize = 1000;

@@ -7,7 +7,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use super::codec::{Field, decode};
 use super::command::{Outcome, Versioned};
 use super::request::Reply;
-use crate::wire::{Wire, WireError, at_end, put_sized, take_bool, take_sized};
+use netbelt_wire::{Wire, WireError, at_end, put_sized, take_bool, take_sized};
 
 impl Reply {
     /// Returns the outcome that has the same bytes.

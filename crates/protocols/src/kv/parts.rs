@@ -6,8 +6,8 @@ use super::codec::{Field, decode};
 use super::leases::check_ttl;
 use super::record::Item;
 use super::staging::{Part, Parts, Plan, Restore, Staged, Staging, memory_of_key, memory_of_leases};
-use crate::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
-use crate::wire::WireError;
+use netbelt_wire::WireError;
+use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 impl Restore {
     /// Returns the body for `POST /restore`.

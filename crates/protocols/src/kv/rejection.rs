@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use crate::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
+use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 /// Maximum size of an encoded request.
 pub const MAX_REQUEST_BYTES: usize = 3 << 19;

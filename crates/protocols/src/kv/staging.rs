@@ -12,7 +12,7 @@ use super::leases::{ATTACHMENT_MEMORY, LEASE_MEMORY, SavedLease};
 use super::record::{Item, KEY_MEMORY, Record};
 use super::rejection::Rejection;
 use super::versions::MAX_SKIP;
-use crate::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
+use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 /// How long a restore waits for its next request. A client retries for a minute.
 const EXPIRY: Duration = Duration::from_secs(180);

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::leases::{LeaseId, check_ttl};
 pub use super::rejection::MAX_OPERATIONS;
 use super::rejection::Rejection;
-use crate::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
+use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Txn {

@@ -32,8 +32,8 @@
 //! ```
 //! use std::time::Duration;
 //!
-//! use netbelt_protocols::host::{Host, Output};
-//! use netbelt_protocols::protocol::{Effects, Input, Protocol, Time};
+//! use crate::host::{Host, Output};
+//! use crate::protocol::{Effects, Input, Protocol, Time};
 //!
 //! /// Counts received messages, and responds with the count once the count is durable.
 //! struct Counter(u64);

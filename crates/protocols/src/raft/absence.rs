@@ -6,8 +6,8 @@
 use super::progress::Progress;
 use super::state::{Presence, Raft};
 use super::types::Index;
-use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
+use netbelt_wire::node_id::NodeId;
 
 impl Raft {
     /// Notes that `peer` runs. Round trips recur in each heartbeat interval, so an idle node also frees its log here.

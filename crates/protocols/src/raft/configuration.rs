@@ -9,8 +9,8 @@ use thiserror::Error;
 
 use super::seat::Seat;
 use crate::mutant;
-use crate::node_id::NodeId;
-use crate::quorum::{majority, reached_by_majority};
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::quorum::{majority, reached_by_majority};
 
 /// The members of a cluster. A node uses a configuration as soon as it is in the log, even before it is committed (thesis §4.1).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

@@ -178,7 +178,7 @@ impl Log {
 mod tests {
     use super::super::Member;
     use super::*;
-    use crate::node_id::NodeId;
+    use netbelt_wire::node_id::NodeId;
 
     fn entry(term: u64, index: u64, payload: Payload) -> Entry {
         Entry { position: Position { term: Term(term), index: Index(index) }, payload }

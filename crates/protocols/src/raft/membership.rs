@@ -8,8 +8,8 @@ use super::role::Role;
 use super::state::Raft;
 use super::types::{Entry, Payload, Position};
 use crate::mutant;
-use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
+use netbelt_wire::node_id::NodeId;
 
 impl Raft {
     /// Returns the latest configuration in the log, whether or not it is committed.

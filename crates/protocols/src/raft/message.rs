@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::configuration::{Change, Configuration, Refusal};
 use super::types::{Entry, Index, Position, Term};
-use crate::node_id::NodeId;
+use netbelt_wire::node_id::NodeId;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Message {

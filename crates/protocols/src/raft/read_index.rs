@@ -10,8 +10,8 @@ use super::role::{Follower, Role};
 use super::state::Raft;
 use super::types::Index;
 use crate::mutant;
-use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
+use netbelt_wire::node_id::NodeId;
 
 impl Raft {
     /// Queues a read until the leader has confirmed its leadership. Drops the read if no leader is known.

@@ -12,7 +12,7 @@ use super::configuration::Configuration;
 use super::log::Log;
 use super::types::{Entry, Index, Position, Term};
 use crate::mutant;
-use crate::node_id::NodeId;
+use netbelt_wire::node_id::NodeId;
 
 /// One change of the persistent state. Recovery replays the records, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

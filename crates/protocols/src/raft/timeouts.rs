@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::types::Term;
 use crate::mutant;
-use crate::pace::Disk;
+use crate::progress::Disk;
 
 /// The election timeout stops growing after this number of consecutive failed elections.
 const MAX_FAILED_ELECTIONS: u32 = 4;

@@ -15,7 +15,7 @@ use super::record::{Promise, Record};
 use super::types::{Entry, Epoch, Payload, Position, Term};
 use crate::mutant;
 use crate::protocol::Effects;
-use crate::quorum::majority;
+use netbelt_wire::quorum::majority;
 
 /// The cluster in which a data directory was last used, and the directory's standing in it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -8,8 +8,8 @@ use super::role::{Leadership, Objection, Role};
 use super::types::{Entry, Epoch, Offset, Payload, Position, Rule};
 use crate::kv::command::SessionRequest;
 use crate::mutant;
-use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
+use netbelt_wire::node_id::NodeId;
 
 impl Replica {
     pub(super) fn on_append(&mut self, now: Time, from: NodeId, append: Append, out: &mut Effects<Self>) {

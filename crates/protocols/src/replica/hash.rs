@@ -10,8 +10,8 @@ use super::node::Replica;
 use super::parts::{RunningHash, Work};
 use super::role::Role;
 use super::types::{Offset, Payload, Position, StateHash};
-use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
+use netbelt_wire::node_id::NodeId;
 
 /// Delay between hashing two chunks of the state. A chunk takes a few hundred microseconds, so hashing uses at most 10 % of the time.
 const REPLICA_HASH_PAUSE: Duration = Duration::from_millis(5);

@@ -5,9 +5,9 @@ use super::node::Replica;
 use super::role::Role;
 use super::types::{Offset, Position, Rule, Term};
 use crate::mutant;
-use crate::node_id::NodeId;
 use crate::one_way::{Ping, Pinging, is_overdue};
 use crate::protocol::{Effects, Time};
+use netbelt_wire::node_id::NodeId;
 
 impl Pinging for Replica {
     fn message_of(ping: Ping) -> Message {

@@ -18,7 +18,7 @@ use crate::kv::entry::Entry;
 use crate::kv::state::State;
 use crate::mutant;
 use crate::protocol::{Effects, Time};
-use crate::quorum::majority;
+use netbelt_wire::quorum::majority;
 
 /// How long a follower's read waits for the commit of entries that have arrived. Their writers may have been answered already.
 const COMMIT_WAIT: Duration = Duration::from_millis(50);

@@ -13,7 +13,7 @@ use super::types::{Entry, Offset, Term};
 use crate::kv::restore::Restorer;
 use crate::kv::snapshot::SnapshotError;
 use crate::kv::state::State;
-use crate::node_id::NodeId;
+use netbelt_wire::node_id::NodeId;
 
 /// One change of the durable state. Recovery replays the records, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -13,8 +13,8 @@ use super::record::Promise;
 use super::role::Role;
 use super::types::{Offset, Position, Rule, Term};
 use crate::mutant;
-use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
+use netbelt_wire::node_id::NodeId;
 
 impl Replica {
     /// Makes a node rejoin that has no stored vote. Only the founders of a cluster may skip this.

@@ -8,8 +8,8 @@ use super::record::Record;
 use super::role::{Flow, Progress, Role};
 use super::types::{Entry, Epoch, Offset, Payload, Position, Term};
 use crate::mutant;
-use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
+use netbelt_wire::node_id::NodeId;
 
 /// On a measured link, a probe carries no entries that are larger, because they might have to be sent again.
 const MAX_PROBE_BYTES: usize = 16 << 10;

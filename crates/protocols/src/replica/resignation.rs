@@ -1,13 +1,13 @@
-//! With `Rule::Vote`, a leader that [starves](crate::pace) its followers hands over to one of them.
+//! With `Rule::Vote`, a leader that [starves](crate::progress) its followers hands over to one of them.
 
 use super::message::{Body, Message, Reason};
 use super::node::Replica;
 use super::role::{Follower, Role, Transfer};
 use super::types::{Offset, Rule};
-use crate::defaults::DISK_STALL_TIMEOUT;
-use crate::node_id::NodeId;
 use crate::protocol::{Effects, Report, Time};
-use crate::quorum::majority;
+use netbelt_wire::defaults::DISK_STALL_TIMEOUT;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::quorum::majority;
 
 impl Replica {
     pub(super) fn own_report(&self, now: Time) -> Option<Report> {

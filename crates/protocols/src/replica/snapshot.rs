@@ -7,9 +7,9 @@ use super::parts::{SnapshotInProgress, Work};
 use super::record::Record;
 use super::role::Role;
 use super::types::Offset;
-use crate::defaults::SNAPSHOT_PAUSE;
 use crate::memory::Written;
 use crate::protocol::Effects;
+use netbelt_wire::defaults::SNAPSHOT_PAUSE;
 
 /// Maximum number of log entries to compact in one step. Freeing more memory at once would delay writes for too long.
 const MAX_TRIM_ENTRIES: u64 = 2000;

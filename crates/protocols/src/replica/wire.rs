@@ -10,8 +10,9 @@ use super::message::{Append, Base, Body, Chunk, Message};
 use super::record::{Promise, Record};
 use super::types::{Entry, Epoch, Offset, Payload, Position, StateHash, Term};
 use crate::kv::command::SessionRequest;
-use crate::node_id::NodeId;
-use crate::wire::{Wire, WireError, at_end, put_sized, put_time, take, take_bool, take_sized, take_time};
+use crate::wire::{put_time, take_time};
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::{Wire, WireError, at_end, put_sized, take, take_bool, take_sized};
 
 /// Version of the message and record formats.
 pub const PROTOCOL: u32 = 1;

@@ -6,9 +6,9 @@ use super::node::{Origin, Replicated};
 use super::snapshots::{Delay, Incoming, Install};
 use crate::memory::Growth;
 use crate::mutant;
-use crate::node_id::NodeId;
 use crate::protocol::{Effects, Input, Time};
 use crate::raft::{self, Body, Position, Term};
+use netbelt_wire::node_id::NodeId;
 
 /// Sending snapshots to followers.
 impl<A: Application> Replicated<A> {

@@ -11,11 +11,11 @@ use serde::Serialize;
 use thiserror::Error;
 
 use super::application::Application;
-use crate::defaults::{CHUNK_BYTES, MAX_VALUE_BYTES};
 use crate::raft::Raft;
 use crate::snapshot::{SnapshotError, ViewId};
 use crate::state_machine::JsonMachine;
-use crate::wire::{Wire, WireError, at_end, put_sized, take_sized};
+use netbelt_wire::defaults::{CHUNK_BYTES, MAX_VALUE_BYTES};
+use netbelt_wire::{Wire, WireError, at_end, put_sized, take_sized};
 
 /// Differs from every format of the key-value store.
 const FORMAT: u8 = 128;

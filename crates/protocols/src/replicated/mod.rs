@@ -21,9 +21,9 @@
 //! | the application's own writes and reports, prompt commits | [`duties`](self) |
 //! | memory | [`limits`](self) |
 
-use crate::node_id::NodeId;
 use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Report, Time};
 use crate::raft::{self, Raft};
+use netbelt_wire::node_id::NodeId;
 
 mod application;
 mod backups;

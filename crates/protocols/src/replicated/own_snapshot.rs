@@ -4,10 +4,10 @@ use super::application::Application;
 use super::message::{Answer, Event, RequestError, RequestId, Timer};
 use super::node::Replicated;
 use super::snapshots::OwnSnapshot;
-use crate::defaults::SNAPSHOT_PAUSE;
 use crate::memory::Written;
 use crate::protocol::{Effects, Input, Time};
 use crate::raft;
+use netbelt_wire::defaults::SNAPSHOT_PAUSE;
 
 impl<A: Application> Replicated<A> {
     pub(super) fn begin_snapshot_if_due(&mut self, now: Time, out: &mut Effects<Self>) {

@@ -4,9 +4,9 @@ use super::application::{Application, Tag};
 use super::message::{Administration, Answer, Ask, Command, Event, Message, RequestError, RequestId};
 use super::node::{Origin, Replicated, Request, Stage, Work};
 use crate::mutant;
-use crate::node_id::NodeId;
 use crate::protocol::{Effects, Input, Time};
 use crate::raft::{self, Refusal, Term};
+use netbelt_wire::node_id::NodeId;
 
 /// Accepting and submitting requests.
 impl<A: Application> Replicated<A> {

@@ -3,10 +3,10 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::message::{Administration, Forwarding, Message, RequestId};
-use crate::node_id::NodeId;
 use crate::raft::wire::{node_id, refusal_byte, take_refusal};
 use crate::raft::{self, Change, Term};
-use crate::wire::{Wire, WireError, at_end, put_sized, take_sized};
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::{Wire, WireError, at_end, put_sized, take_sized};
 
 /// Version of the protocol between nodes. Increment it when an older netbelt would reject or misinterpret a message.
 pub const PROTOCOL: u32 = 2;

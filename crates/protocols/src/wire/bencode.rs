@@ -5,7 +5,7 @@
 
 use bytes::{BufMut, BytesMut};
 
-use super::WireError;
+use netbelt_wire::WireError;
 
 /// Maximum nesting depth of lists and dictionaries.
 const MAX_DEPTH: usize = 10;

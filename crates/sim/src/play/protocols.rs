@@ -13,8 +13,8 @@ use crate::replica::script::ReplicaScript;
 use crate::script::Nodes;
 use crate::trace::Flight;
 use netbelt_protocols::bully::Id;
-use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::tally::Tally;
+use netbelt_wire::node_id::NodeId;
 
 const YES: (&str, &str) = ("✓", "yes");
 const NO: (&str, &str) = ("−", "no");

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{Entry, Index, Position, Raft, Record, RoleName, Term, invariants};
+use netbelt_wire::node_id::NodeId;
 
 /// Records all events of a simulation, and checks each new event against the earlier ones.
 #[derive(Clone, Debug, Default)]

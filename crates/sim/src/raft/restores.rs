@@ -22,9 +22,9 @@ use crate::world::{Occurrence, World};
 use netbelt_protocols::kv::command::{Operation, SessionRequest};
 use netbelt_protocols::kv::request::{Read, Reply};
 use netbelt_protocols::kv::{KeyValue, StoreNode};
-use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{self, Record, Term};
 use netbelt_protocols::replicated::{Answer, Ask, Command, Event, RequestId};
+use netbelt_wire::node_id::NodeId;
 
 /// The seconds that a restore takes. They exceed the number of elections before it.
 const RESTORE_SECONDS: u64 = 60;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replica::{Base, Entry, Offset, Payload, Position, Promise, Record};
+use netbelt_wire::node_id::NodeId;
 
 /// The model of a node's disk: its vote and the positions of its log entries.
 #[derive(Clone, Debug, Default)]

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 
 use crate::observe::{Label, Look, Observable, encoded_bytes, facts};
 use netbelt_protocols::kv::command::{Operation, SessionRequest};
-use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::one_way::Pinging;
 use netbelt_protocols::replica::{Append, Body, Chunk, Entry, Message, Payload, Position, Replica};
+use netbelt_wire::node_id::NodeId;
 
 /// The message types that a script can name.
 pub(super) const MESSAGE_TYPES: &[&str] = &[

@@ -2,12 +2,12 @@
 
 use std::ops::ControlFlow;
 
-use netbelt_protocols::defaults::CHUNK_BYTES;
 use netbelt_protocols::kv::entry::Entry;
 use netbelt_protocols::kv::holds::Hold;
 use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::kv::txn::{Get, Op, Span, Txn};
 use netbelt_protocols::kv::{Operation, Restorer, SessionId, SessionRequest, State, ViewId};
+use netbelt_wire::defaults::CHUNK_BYTES;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 

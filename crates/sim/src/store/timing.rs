@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use netbelt_protocols::defaults::ELECTION_TIMEOUT;
 use netbelt_protocols::kv::leases::{LeaseId, TICK_INTERVAL};
-use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
+use netbelt_wire::defaults::ELECTION_TIMEOUT;
+use netbelt_wire::node_id::NodeId;
 
 use super::journal::Logged;
 use super::model::Lease;

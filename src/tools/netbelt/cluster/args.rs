@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 
-use crate::command::args;
 use crate::local_cluster::directory::{Cluster, NodeKind, SIZES};
 use crate::tools::key_options::KeyFiles;
+use netbelt_cli::args;
 
 #[derive(Debug, clap::Args)]
 #[command(about = "Run a cluster on this machine, and kill or disconnect its nodes", mut_arg("key_file", |option| option.global(true)))]

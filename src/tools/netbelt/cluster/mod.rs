@@ -10,8 +10,6 @@ use std::{fs, io};
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::command::signals::interruptible;
-use crate::command::{Code, Failure, Kind, Output};
 use crate::local_cluster::directory::{Cluster, KEYS, Launcher, Node, NodeKind, names, read_list};
 use crate::local_cluster::error::{Error, cannot};
 use crate::local_cluster::process::{self, Process, Started};
@@ -19,6 +17,8 @@ use crate::local_cluster::{destroy, requests};
 use crate::tools::key_options::KeyFiles;
 pub(super) use args::Options;
 use args::{Action, Targets};
+use netbelt_cli::signals::interruptible;
+use netbelt_cli::{Code, Failure, Kind, Output};
 
 const LEADER: &str = "leader";
 

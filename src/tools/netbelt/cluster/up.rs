@@ -7,9 +7,9 @@ use std::path::Path;
 use serde_json::json;
 
 use super::args::Up;
-use crate::command::signals::Signals;
-use crate::command::{self, Failure, Kind, Output, args, stdio};
 use crate::local_cluster::directory::{Cluster, Launcher, NodeKind, names};
+use netbelt_cli::signals::Signals;
+use netbelt_cli::{Failure, Kind, Output, args, stdio};
 
 pub(super) async fn run(
     kind: Option<NodeKind>,
@@ -19,15 +19,15 @@ pub(super) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     let mut signals = Signals::install()?;
-    let interruption = async { crate::tools::interrupted(signals.stop().await) };
-    let options = command::arguments().any(|word| word == "--").then_some(&up.options[..]);
+    let interruption = async { netbelt_cli::helpers::interrupted(signals.stop().await) };
+    let options = netbelt_cli::arguments().any(|word| word == "--").then_some(&up.options[..]);
     let choose = || Ok(Cluster { launcher, ..choose(kind, dir, up)? });
     let (cluster, leaders) = crate::local_cluster::up::run(dir, options, choose, interruption).await?;
     let (leader, addrs) = (names(&leaders).join(" "), cluster.addrs());
     let json = json!({
         "event": "up", "dir": dir.to_string_lossy(), "addrs": addrs, "leader": leader, "leaderId": names(&leaders).first(),
     });
-    let nodes = crate::tools::counted(cluster.size.into(), "node");
+    let nodes = netbelt_base::helpers::counted(cluster.size.into(), "node");
     output.result(&json, || format!("{nodes} in {}, leader {leader}", dir.display()))?;
     if !output.is_json() && tracing::enabled!(tracing::Level::INFO) {
         let _ = writeln!(stdio::stderr(), "watch them: {} --web {}", belt_view(), addrs.join(","));
@@ -62,5 +62,5 @@ fn belt_view() -> String {
     if env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|dir| dir.join("belt-view").exists()) {
         return "belt-view".to_owned();
     }
-    format!("{} belt-view", command::arguments().next().unwrap_or_default().display())
+    format!("{} belt-view", netbelt_cli::arguments().next().unwrap_or_default().display())
 }

@@ -7,8 +7,8 @@ use netbelt_node::identity::data_dir::awaits_members;
 
 use super::members::Members;
 use super::settings::{BITNAMI_DATA, Settings};
-use crate::command::Failure;
 use crate::tools::raft_node::layout::locate;
+use netbelt_cli::Failure;
 
 /// The working directory of the image. etcd's older images run in `/`.
 const IMAGE_DIR: &str = "/var/lib/etcd";

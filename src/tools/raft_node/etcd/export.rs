@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 
 use netbelt_base::atomic_file::{AtomicFile, dir_of};
 use netbelt_base::threads;
-use netbelt_node::admin::backup::Backup;
-use netbelt_node::admin::etcd_file::{ExportError, export, is_from_netbelt};
+use netbelt_node::raft::admin::backup::Backup;
+use netbelt_node::raft::admin::etcd_file::{ExportError, export, is_from_netbelt};
 use serde_json::json;
 
-use crate::command::{Failure, Kind, OrFail, Output, stdio};
 use crate::tools::backup_source;
 use crate::tools::backup_target::is_stdout;
 use crate::tools::raft_node::progress::Bar;
 use crate::tools::remedies::of_restore;
+use netbelt_cli::{Failure, Kind, OrFail, Output, stdio};
 
 /// The default of etcd's `--quota-backend-bytes`.
 const ETCD_QUOTA: u64 = 2 << 30;

@@ -7,9 +7,9 @@ use tokio::task::JoinSet;
 
 use super::settings::Settings;
 use super::url::Url;
-use crate::command::Failure;
-use crate::defaults::CONNECT_TIMEOUT;
-use crate::node_id::{InvalidNodeId, NodeId};
+use netbelt_cli::Failure;
+use netbelt_wire::defaults::CONNECT_TIMEOUT;
+use netbelt_wire::node_id::{InvalidNodeId, NodeId};
 
 /// etcd takes this list as unset, whatever the node's name is.
 pub(super) const DEFAULT_LIST: &str = "default=http://localhost:2380";

@@ -5,18 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{ArgMatches, Command, FromArgMatches};
-use netbelt_node::http::server::Purpose;
+use netbelt_node::http::connection::server::Purpose;
 use netbelt_node::net::advertise::ServerAddress;
-use netbelt_node::node::raft::{self, Config, Notice};
-use netbelt_node::node::{SettingNames, Site};
+use netbelt_node::net::setting_names::SettingNames;
+use netbelt_node::raft::start;
+use netbelt_node::raft::start::{Config, Notice};
+use netbelt_node::runtime::Site;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use crate::command::{Common, Failure, Kind, Output, Tool, arguments, ready, signals};
-use crate::defaults::{ELECTION_TIMEOUT, HEARTBEAT, SNAPSHOT_EVERY};
-use crate::node_id::NodeId;
 use crate::tools::invocation::impl_parser;
 use crate::tools::node::{self, new_site, node_failure};
+use netbelt_cli::{Common, Failure, Kind, Output, Tool, arguments, ready, signals};
+use netbelt_wire::defaults::{ELECTION_TIMEOUT, HEARTBEAT, SNAPSHOT_EVERY};
+use netbelt_wire::node_id::NodeId;
 
 mod config_file;
 mod data_dir;
@@ -111,7 +113,7 @@ impl Tool for Invocation {
                 wakes.notify_one();
             }
         };
-        let node = raft::start_store(site, config, Arc::new(on_notice)).await.map_err(node_failure)?;
+        let node = start::start_store(site, config, Arc::new(on_notice)).await.map_err(node_failure)?;
         ready::announce_node(output, PROGRAM, id.as_str(), addr, metrics_addr, None)?;
         tokio::spawn(async move {
             has_leader.notified().await;
@@ -156,7 +158,7 @@ async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Sit
     }
     let config = Config {
         has_fixed_timeout: fixed_timing.is_some(),
-        raft: fixed_timing.unwrap_or_else(|| raft::timing(members.id, HEARTBEAT, ELECTION_TIMEOUT)),
+        raft: fixed_timing.unwrap_or_else(|| start::timing(members.id, HEARTBEAT, ELECTION_TIMEOUT)),
         peers: members.others,
         join,
         place: members.advertised.map_or(ServerAddress::Listening(addr), ServerAddress::Said),
@@ -171,14 +173,14 @@ async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Sit
 }
 
 /// Returns `None` if neither time is set.
-fn fixed_timing(settings: &Settings, id: NodeId) -> Result<Option<crate::raft::Config>, Failure> {
+fn fixed_timing(settings: &Settings, id: NodeId) -> Result<Option<netbelt_protocols::raft::Config>, Failure> {
     let flags = ["heartbeat-interval", "election-timeout"];
     let [heartbeat, timeout] = flags.map(|flag| match settings.text(flag).parse() {
         Ok(ms @ 1..=50_000) => Ok(Duration::from_millis(ms)),
         _ => Err(settings.invalid(flag, "must be 1 to 50000 milliseconds, without a unit")),
     });
     let timeout = timeout?;
-    let timing = raft::timing(id, heartbeat?, timeout..=2 * timeout);
+    let timing = start::timing(id, heartbeat?, timeout..=2 * timeout);
     let remedy = ": raise --election-timeout or lower --heartbeat-interval";
     timing.validate().map_err(|error| Failure::of(Kind::Usage, error).remedy(remedy))?;
     Ok(flags.iter().any(|flag| settings.given(flag).is_some()).then_some(timing))
@@ -189,7 +191,7 @@ fn quota(settings: &Settings) -> Result<Option<u64>, Failure> {
     const FLAG: &str = "quota-backend-bytes";
     let Some(text) = settings.given(FLAG) else { return Ok(None) };
     let bytes: i64 = text.parse().map_err(|_| settings.invalid(FLAG, "must be a number of bytes, without a unit"))?;
-    let (bytes, most) = (bytes.max(0).cast_unsigned(), raft::data_limit_of_memory());
+    let (bytes, most) = (bytes.max(0).cast_unsigned(), start::data_limit_of_memory());
     if bytes > most {
         tracing::warn!("lowering {} to at most {most}, because all data is in memory", settings.source(FLAG));
     }

@@ -6,17 +6,17 @@ use std::sync::Arc;
 use netbelt_base::tcp;
 use netbelt_client::tls::ciphers::Suites;
 use netbelt_client::tls::{self, Key, Keyring};
-use netbelt_node::http::server::{Port, Purpose};
+use netbelt_node::http::connection::server::{Port, Purpose};
 use netbelt_node::net::x509::{Certificates, Paths};
-use netbelt_node::node::Site;
+use netbelt_node::runtime::Site;
 
 use super::members::Members;
 use super::settings::{Settings, variable};
 use super::tls::{NAME_FLAGS, allowed_names, suites};
 use super::url::Url;
-use crate::command::{Failure, Kind, OrFail};
 use crate::tools::key_options::{Security, server_name};
-use crate::tools::resolve;
+use netbelt_cli::helpers::resolve;
+use netbelt_cli::{Failure, Kind, OrFail};
 
 const FLAGS: [(&str, Purpose); 4] = [
     ("listen-peer-urls", Purpose::Peers),

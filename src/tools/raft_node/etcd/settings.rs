@@ -6,14 +6,14 @@ use std::fmt::Display;
 use std::path::Path;
 
 use clap::{Arg, ArgMatches, Args as _, Command};
-use netbelt_node::http::ETCD_VERSION;
+use netbelt_node::raft::etcd::maintenance::ETCD_VERSION;
 
 use super::config_file::{self, ConfigFile};
 use super::flags::{self, Effect, NO_USERS, TABLE, USUAL};
-use crate::command::escape::escaped;
-use crate::command::{Common, Failure, Kind, args};
-use crate::kv::request::MAX_REQUEST_BYTES;
-use crate::kv::txn::MAX_OPERATIONS;
+use netbelt_cli::escape::escaped;
+use netbelt_cli::{Common, Failure, Kind, args};
+use netbelt_protocols::kv::request::MAX_REQUEST_BYTES;
+use netbelt_protocols::kv::txn::MAX_OPERATIONS;
 
 pub(crate) const NAME: &str = "etcd";
 

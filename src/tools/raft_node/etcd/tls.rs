@@ -4,7 +4,7 @@ use netbelt_client::tls::ciphers::{self, Suites};
 use netbelt_node::net::x509::AllowedNames;
 
 use super::settings::Settings;
-use crate::command::Failure;
+use netbelt_cli::Failure;
 
 const MIN: &str = "tls-min-version";
 const MAX: &str = "tls-max-version";

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use netbelt_node::net::peer_addrs::without_ipv4_brackets;
 
-use crate::command::args;
+use netbelt_cli::args;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Url {

@@ -12,12 +12,12 @@ use super::export;
 use super::members::{DEFAULT_LIST, member};
 use super::settings::{BITNAMI, BITNAMI_DATA, variable};
 use super::url::Url;
-use crate::command::{Common, Failure, Kind, OrFail, Output, Tool, signals};
-use crate::node_id::NodeId;
 use crate::tools::node::default_id;
 use crate::tools::raft_node::progress::Bar;
 use crate::tools::raft_node::restore::{Plan, restore};
 use crate::tools::raft_node::seeding::{Choices, HashCheck, Source};
+use netbelt_cli::{Common, Failure, Kind, OrFail, Output, Tool, signals};
+use netbelt_wire::node_id::NodeId;
 
 pub(crate) const NAME: &str = "etcdutl";
 

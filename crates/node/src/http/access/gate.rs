@@ -13,11 +13,11 @@ use hyper::{Method, Request, StatusCode, Version};
 use super::refusal_log;
 use crate::http::grpc::status::{Code, Status, is_grpc};
 use crate::http::monitoring::{probe, welcome};
-use crate::http::reply::{Reply, error};
 use crate::peering::upgrade;
+use crate::reply::{Reply, error};
 use netbelt_client::http::NEEDS_KEY;
 use netbelt_client::tls::{Access, Keyring, TrustedKey, key_list};
-use netbelt_protocols::node_id::NodeId;
+use netbelt_wire::node_id::NodeId;
 
 /// The header in which gRPC clients of etcd send their token.
 const TOKEN: HeaderName = HeaderName::from_static("token");

@@ -5,8 +5,8 @@
 //! - `tether`: ends the connections of a removed key.
 //! - `origin`: rejects cross-origin browser requests.
 
-pub(super) mod gate;
-pub(super) mod origin;
-pub(crate) mod port;
-pub(super) mod refusal_log;
-pub(super) mod tether;
+pub(crate) mod gate;
+pub(crate) mod origin;
+pub mod port;
+pub(crate) mod refusal_log;
+pub(crate) mod tether;

@@ -17,8 +17,8 @@ use hyper::{Request, StatusCode, Version};
 
 use crate::http::grpc::status::is_grpc;
 use crate::http::monitoring::probe;
-use crate::http::reply::Refusal;
 use crate::peering::upgrade::{self, PeerProtocol};
+use crate::reply::Refusal;
 
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");

@@ -12,9 +12,9 @@ use tokio::net::TcpListener;
 use super::gate::closing_error;
 use super::refusal_log;
 use crate::http::monitoring::{openapi, probe};
-use crate::http::reply::{Refusal, Reply};
 use crate::net::x509::Certificates;
 use crate::peering::upgrade;
+use crate::reply::{Refusal, Reply};
 
 /// A listener beside the node's own. One for peers is protected like that, and the others only as their fields say.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use netbelt_protocols::node_id::NodeId;
+use netbelt_wire::node_id::NodeId;
 
 /// Time for which the same message is not repeated.
 const QUIET_TIME: Duration = Duration::from_secs(60);

@@ -20,7 +20,7 @@ use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
-use netbelt_protocols::defaults::CLIENT_STALL;
+use netbelt_wire::defaults::CLIENT_STALL;
 use tokio::time::{Instant, MissedTickBehavior, Sleep, interval_at, sleep};
 
 use super::accept::ServerStream;
@@ -34,7 +34,7 @@ use crate::http::exchange::memory::LARGE_ANSWER;
 use crate::http::exchange::request::{MAX_HEADER_BYTES, header};
 use crate::http::grpc::meter;
 use crate::http::grpc::status::{Ending, GRPC_STATUS, Status, is_grpc};
-use crate::http::reply::{Body, BoxedReply, BrokenOff, Refusal, Reply};
+use crate::reply::{Body, BoxedReply, BrokenOff, Refusal, Reply};
 
 /// Maximum number of open streams per connection.
 const MAX_STREAMS: u32 = 10_000;

@@ -10,11 +10,11 @@
 //! - `hangup`: detects when the client of a stream disconnects.
 
 mod accept;
-pub(super) mod authority;
+pub(crate) mod authority;
 mod handshakes;
-pub(super) mod hangup;
+pub(crate) mod hangup;
 mod http2;
 mod inline;
 mod paced;
 pub mod server;
-pub(super) mod share;
+pub(crate) mod share;

@@ -9,11 +9,11 @@ use tokio::time::Instant;
 
 use super::pending::ANSWER_GRACE;
 use super::pending::PendingRequests;
-use super::reply::Refusal;
 use crate::net::driver::{Handle, Stopped};
 use crate::net::writer::DiskMetrics;
-use netbelt_protocols::defaults::REQUEST_TIMEOUT;
+use crate::reply::Refusal;
 use netbelt_protocols::protocol::Protocol;
+use netbelt_wire::defaults::REQUEST_TIMEOUT;
 
 /// The error that halted the node, if any. The process keeps running after such an error, so that it can report the error.
 pub type Halted = Arc<OnceLock<String>>;

@@ -8,9 +8,9 @@ use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 
 use super::json_scan;
-use super::reply::Refusal;
-use netbelt_protocols::defaults::{MAX_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
-use netbelt_protocols::node_id::{InvalidNodeId, NodeId};
+use crate::reply::Refusal;
+use netbelt_wire::defaults::{MAX_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
+use netbelt_wire::node_id::{InvalidNodeId, NodeId};
 
 /// Maximum size of the request line and headers of an HTTP request.
 pub(crate) const MAX_HEADER_BYTES: usize = 16 << 10;

@@ -12,11 +12,11 @@ use hyper::header::HeaderValue;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::reply::{Body, BrokenOff, Refusal, Reply, of_type};
 use super::request::Parameters;
 use crate::limits::budget::Budget;
+use crate::reply::{Body, BrokenOff, Refusal, Reply, of_type};
 use netbelt_client::http::{RESUME_TIME, TRANSFER};
-use netbelt_protocols::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
+use netbelt_wire::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
 
 /// A client that takes no part of this size for `CLIENT_STALL` has stopped reading.
 pub(crate) const PART_BYTES: usize = 64 << 10;

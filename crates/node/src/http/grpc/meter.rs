@@ -13,7 +13,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use tokio::time::Instant;
 
 use super::status::{Code, GRPC_STATUS};
-use crate::http::reply::Reply;
+use crate::reply::Reply;
 
 /// The values of the label `grpc_code`, by the number of the code.
 const CODES: [&str; 17] = [
@@ -39,29 +39,29 @@ const CODES: [&str; 17] = [
 const BOUNDS: [f64; 12] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, f64::INFINITY];
 
 /// One entry for each method of the routes, which fill it.
-pub(in crate::http) static TABLE: OnceLock<Vec<Calls>> = OnceLock::new();
+pub(crate) static TABLE: OnceLock<Vec<Calls>> = OnceLock::new();
 
 /// The bytes of the bodies of all requests and responses, in gRPC and in the gateway.
-pub(in crate::http) static RECEIVED: Traffic = Traffic(AtomicU64::new(0));
-pub(in crate::http) static SENT: Traffic = Traffic(AtomicU64::new(0));
+pub(crate) static RECEIVED: Traffic = Traffic(AtomicU64::new(0));
+pub(crate) static SENT: Traffic = Traffic(AtomicU64::new(0));
 
-pub(in crate::http) struct Traffic(AtomicU64);
+pub(crate) struct Traffic(AtomicU64);
 
 impl Traffic {
     /// Counts `bytes`, and returns them.
-    pub(in crate::http) fn count(&self, bytes: Bytes) -> Bytes {
+    pub(crate) fn count(&self, bytes: Bytes) -> Bytes {
         self.0.fetch_add(bytes.len() as u64, Relaxed);
         bytes
     }
 
-    pub(in crate::http) fn total(&self) -> ConstCounter {
+    pub(crate) fn total(&self) -> ConstCounter {
         ConstCounter::new(self.0.load(Relaxed))
     }
 }
 
 /// The calls of one method.
 #[derive(Default)]
-pub(in crate::http) struct Calls {
+pub(crate) struct Calls {
     path: &'static str,
     labels: [(&'static str, &'static str); 3],
     is_timed: bool,
@@ -72,7 +72,7 @@ pub(in crate::http) struct Calls {
 }
 
 impl Calls {
-    pub(in crate::http) fn new(path: &'static str, is_unary: bool) -> Self {
+    pub(crate) fn new(path: &'static str, is_unary: bool) -> Self {
         let (service, method) = path[1..].split_once('/').expect("a path has a service and a method");
         let kind = match service {
             _ if is_unary => "unary",
@@ -84,14 +84,14 @@ impl Calls {
         Self { path, labels, is_timed: is_unary && !matches!(method, "Lock" | "Campaign"), ..Self::default() }
     }
 
-    pub(in crate::http) fn start(&'static self, deadline: Option<Duration>) -> Meter {
+    pub(crate) fn start(&'static self, deadline: Option<Duration>) -> Meter {
         self.started.fetch_add(1, Relaxed);
         Meter { calls: self, start: Instant::now(), deadline, code: None }
     }
 }
 
 /// Records one call when it is dropped.
-pub(in crate::http) struct Meter {
+pub(crate) struct Meter {
     calls: &'static Calls,
     start: Instant,
     deadline: Option<Duration>,
@@ -100,7 +100,7 @@ pub(in crate::http) struct Meter {
 }
 
 /// Records the outcome of a call. An unknown method has no meter.
-pub(in crate::http) fn finish(mut meter: Option<Meter>, code: Code) {
+pub(crate) fn finish(mut meter: Option<Meter>, code: Code) {
     if let Some(meter) = &mut meter {
         meter.code = Some(code);
     }
@@ -125,7 +125,7 @@ impl Drop for Meter {
 }
 
 /// Counts a gRPC call that was rejected before it reached the routes.
-pub(in crate::http) fn count_refusal(path: &str, reply: &Reply) {
+pub(crate) fn count_refusal(path: &str, reply: &Reply) {
     let code = reply.headers().get(GRPC_STATUS).and_then(|code| code.to_str().ok()?.parse::<usize>().ok());
     if let Some((calls, code)) = TABLE.get().into_iter().flatten().find(|calls| calls.path == path).zip(code) {
         calls.started.fetch_add(1, Relaxed);
@@ -134,7 +134,7 @@ pub(in crate::http) fn count_refusal(path: &str, reply: &Reply) {
 }
 
 /// Leaves out the errors and the histograms without a call, which would be most of the text.
-pub(in crate::http) fn encode(table: &[Calls], encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+pub(crate) fn encode(table: &[Calls], encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let mut family = encoder.encode_descriptor("grpc_server_started", "Calls received", None, MetricType::Counter)?;
     for calls in table {
         ConstCounter::new(calls.started.load(Relaxed)).encode(family.encode_family(&calls.labels)?)?;

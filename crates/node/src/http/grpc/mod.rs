@@ -1,4 +1,4 @@
 //! The parts of gRPC that the server needs to refuse a call: its `status`, and the `meter` that counts it.
 
-pub(super) mod meter;
-pub(super) mod status;
+pub(crate) mod meter;
+pub(crate) mod status;

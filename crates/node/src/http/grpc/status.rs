@@ -11,26 +11,27 @@ use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde_json::json;
 
 use crate::http::exchange::request::header;
-use crate::http::reply::{self, Body, Refusal, Reply};
+use crate::reply;
+use crate::reply::{Body, Refusal, Reply};
 
-pub(in crate::http) const GRPC: &str = "application/grpc";
-pub(in crate::http) const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
+pub(crate) const GRPC: &str = "application/grpc";
+pub(crate) const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 /// Clients limit the size of trailers.
 const MAX_MESSAGE_CHARS: usize = 500;
 
 /// The status with which a streamed response ends. It is an extension of the response, and is set before the body ends.
-pub(in crate::http) type Ending = Arc<OnceLock<Status>>;
+pub(crate) type Ending = Arc<OnceLock<Status>>;
 
 /// Returns true if the request or response with these headers is gRPC.
-pub(in crate::http) fn is_grpc(headers: &HeaderMap) -> bool {
+pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
     let rest = header(headers, &CONTENT_TYPE).and_then(|value| value.as_bytes().strip_prefix(GRPC.as_bytes()));
     matches!(rest, Some([] | [b'+' | b';', ..]))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::http) enum Code {
+pub(crate) enum Code {
     Ok = 0,
     Cancelled = 1,
     Unknown = 2,
@@ -66,11 +67,11 @@ impl Code {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::http) struct Status {
+pub(crate) struct Status {
     pub(crate) code: Code,
     pub(crate) message: Cow<'static, str>,
     /// The memory that the call has lacked, or 0.
-    pub(in crate::http) missing: usize,
+    pub(crate) missing: usize,
 }
 
 impl Status {
@@ -81,33 +82,33 @@ impl Status {
     }
 
     /// The request had no effect, because the node lacks memory for it.
-    pub(in crate::http) fn overloaded() -> Self {
+    pub(crate) fn overloaded() -> Self {
         Self::new(Code::ResourceExhausted, "etcdserver: too many requests")
     }
 
     /// Like [`Self::overloaded`], for a unary call, which then waits for room and starts again.
-    pub(in crate::http) fn lacking(bytes: usize) -> Self {
+    pub(crate) fn lacking(bytes: usize) -> Self {
         Self { missing: bytes.max(1), ..Self::overloaded() }
     }
 
     /// Returns this error for a call whose write is applied. Clients do not repeat a request after its code.
-    pub(in crate::http) fn after_write(&self) -> Self {
+    pub(crate) fn after_write(&self) -> Self {
         Self::new(Code::Unknown, format!("the write was carried out, but its response failed: {}", self.message))
     }
 
-    pub(in crate::http) fn unavailable(why: &str) -> Self {
+    pub(crate) fn unavailable(why: &str) -> Self {
         Self::new(Code::Unavailable, why.to_owned())
     }
 
-    pub(in crate::http) fn no_leader() -> Self {
+    pub(crate) fn no_leader() -> Self {
         Self::new(Code::Unavailable, "etcdserver: no leader")
     }
 
-    pub(in crate::http) fn stopped() -> Self {
+    pub(crate) fn stopped() -> Self {
         Self::new(Code::Unavailable, "etcdserver: server stopped")
     }
 
-    pub(in crate::http) fn trailers(&self) -> HeaderMap {
+    pub(crate) fn trailers(&self) -> HeaderMap {
         let mut trailers = HeaderMap::with_capacity(1);
         if self.code == Code::Ok {
             trailers.insert(GRPC_STATUS, HeaderValue::from_static("0"));
@@ -121,19 +122,19 @@ impl Status {
     }
 
     /// Returns a response that consists of one HEADERS frame.
-    pub(in crate::http) fn into_grpc(self) -> Reply {
+    pub(crate) fn into_grpc(self) -> Reply {
         let mut reply = reply::of_type(GRPC, Body::from(Bytes::new()));
         reply.headers_mut().extend(self.trailers());
         reply
     }
 
-    pub(in crate::http) fn into_gateway(self) -> Reply {
+    pub(crate) fn into_gateway(self) -> Reply {
         let body = json!({ "error": self.message, "code": self.code as u8, "message": self.message });
         reply::json(self.code.in_gateway(), &body)
     }
 
     /// Returns the line with which the gateway ends a stream that has failed.
-    pub(in crate::http) fn last_line(&self) -> Bytes {
+    pub(crate) fn last_line(&self) -> Bytes {
         let (code, http) = (self.code as u8, self.code.in_gateway());
         let error = json!({
             "grpc_code": code, "http_code": http.as_u16(), "message": self.message, "http_status": http.canonical_reason(),

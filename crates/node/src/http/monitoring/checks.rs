@@ -5,7 +5,8 @@ use hyper::body::Bytes;
 use serde_json::json;
 
 use super::monitor::health_status;
-use crate::http::reply::{self, Reply};
+use crate::reply;
+use crate::reply::Reply;
 use netbelt_client::documents::HEALTHY;
 
 const ALARM: &str = "the alarm NOSPACE is raised. Clear it with etcdctl alarm disarm";

@@ -27,12 +27,12 @@ use super::leadership::Leadership;
 use crate::http::connection::hangup::{StreamSlot, TimeSpent};
 use crate::http::exchange::events;
 use crate::http::exchange::request::Parameters;
-use crate::http::reply::{BrokenOff, Refusal, Reply, no_content};
 use crate::net::driver::Stopped;
 use crate::net::writer::DiskMetrics;
+use crate::reply::{BrokenOff, Refusal, Reply, no_content};
 use netbelt_client::documents::{NodeEvent, TimedStatus, read, stamped};
-use netbelt_protocols::defaults::{CLIENT_STALL, MAX_WATCHERS};
-use netbelt_protocols::wire::sse;
+use netbelt_wire::defaults::{CLIENT_STALL, MAX_WATCHERS};
+use netbelt_wire::sse;
 
 /// Number of recent events that a node keeps for `GET /events`. This covers hours in a stable cluster, and minutes in an unstable one.
 const FEED_EVENTS: usize = 1024;

@@ -7,8 +7,9 @@ use super::checks::Faults;
 use super::probe;
 use crate::http::access::gate;
 use crate::http::grpc::status::{Code, Status};
-use crate::http::reply::{self, Refusal, Reply};
 use crate::peering::upgrade;
+use crate::reply;
+use crate::reply::{Refusal, Reply};
 use netbelt_client::documents::HEALTHY;
 
 const LOADING: &str = "this node is loading its data directory";

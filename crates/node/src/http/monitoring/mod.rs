@@ -1,6 +1,6 @@
 //! What a node reports about itself.
 //!
-//! - `monitor`, `metrics`: the routes for monitoring.
+//! - `monitor`: the routes for monitoring.
 //! - `probe`, `checks`, `loading`: the probes, and the responses before the data is loaded.
 //! - [`feed`], `leadership`: serve the events of a node, and add the age of its leadership to its status.
 //! - `welcome`, `openapi`: describe a node to people and to programs.
@@ -10,9 +10,8 @@ pub(crate) mod checks;
 pub mod feed;
 mod leadership;
 pub(crate) mod loading;
-pub(crate) mod metrics;
-pub(super) mod monitor;
-pub(super) mod openapi;
+pub(crate) mod monitor;
+pub(crate) mod openapi;
 pub mod page;
-pub(super) mod probe;
-pub(super) mod welcome;
+pub(crate) mod probe;
+pub(crate) mod welcome;

@@ -8,10 +8,10 @@ use netbelt_protocols::protocol::Protocol;
 use serde::Serialize;
 
 use super::feed::Feed;
-use crate::http::machine::inspect_with_timeout;
-use crate::http::reply::{Refusal, Reply, json, of_type};
+use crate::http::exchange::machine::inspect_with_timeout;
 use crate::net::driver::Handle;
 use crate::net::writer::DiskMetrics;
+use crate::reply::{Refusal, Reply, json, of_type};
 use netbelt_client::documents::{HEALTHY, Health};
 
 pub(crate) const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";

@@ -4,7 +4,7 @@ use hyper::body::Bytes;
 use hyper::{Method, Request, StatusCode};
 
 use super::monitor::method_of;
-use crate::http::reply::{Refusal, Reply, of_type};
+use crate::reply::{Refusal, Reply, of_type};
 
 pub(crate) const PATH: &str = "/openapi.json";
 

@@ -7,7 +7,7 @@ use hyper::body::Bytes;
 use hyper::header::{HOST, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::http::uri::Authority;
 
-use crate::http::reply::{Refusal, Reply, of_type};
+use crate::reply::{Refusal, Reply, of_type};
 
 /// Marks a `GET /` that has arrived over TLS, so that its examples need the key, too.
 #[derive(Clone, Copy, Debug)]

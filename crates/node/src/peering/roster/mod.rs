@@ -27,13 +27,13 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+mod histories;
 mod one_way;
-mod pasts;
 mod protocol;
 mod reports;
 mod settings;
 
-pub(crate) use self::pasts::Heard;
+pub(crate) use self::histories::Heard;
 pub use self::protocol::RosterProtocol;
 pub use self::reports::{NameLookup, PeerReport};
 use self::settings::NAMES;
@@ -43,7 +43,6 @@ use super::handshake::{self, Handshake};
 use super::hello::hello_in;
 use super::peers::{self, Call, Verdict};
 use super::upgrade::{self, Admission, DialError, OTHER_SETTINGS, PeerProtocol, Revoked, Version};
-use crate::http::reply::{Reply, error, json};
 use crate::identity::cluster::{Cluster, ClusterInfo};
 use crate::identity::known_peers::{Hello, KnownPeers};
 use crate::identity::random_id::{MemberAddr, RandomId};
@@ -54,8 +53,9 @@ use crate::net::lane::LaneKind;
 use crate::net::link::{Connection, Outbox};
 use crate::net::links::Links;
 use crate::net::peer_addrs::PeerAddrs;
+use crate::reply::{Reply, error, json};
 use netbelt_client::tls::Keyring;
-use netbelt_protocols::node_id::NodeId;
+use netbelt_wire::node_id::NodeId;
 
 /// How long a node waits before it fails, if peers report that its name is in use. After a restart, the peers may still see the connection
 /// of the node's old process. The value is the peers' connection timeout (`PEER_STALL`) plus time to reconnect.

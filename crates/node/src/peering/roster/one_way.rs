@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
-use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::one_way::{Ping, Pinging};
 use netbelt_protocols::protocol::Time;
-use netbelt_protocols::wire::Wire;
+use netbelt_wire::Wire;
+use netbelt_wire::node_id::NodeId;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 

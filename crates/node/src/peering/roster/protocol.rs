@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use crate::peering::upgrade::PeerProtocol;
-use netbelt_protocols::node_id::NodeId;
+use netbelt_wire::node_id::NodeId;
 
 /// A protocol between nodes that are configured with a fixed list of peers.
 pub trait RosterProtocol: Send + Sync + 'static {

@@ -1,7 +1,7 @@
 //! What a roster reports about its peers.
 
 use hyper::StatusCode;
-use netbelt_protocols::node_id::NodeId;
+use netbelt_wire::node_id::NodeId;
 
 /// The result of querying the name of the node at an address.
 #[derive(Clone, Debug, PartialEq, Eq)]

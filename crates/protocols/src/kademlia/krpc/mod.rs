@@ -7,7 +7,7 @@ use super::id::Id;
 use super::item::{Item, MAX_SALT, Signed};
 use super::message::{Body, Contact, Message, Method, Query, Refusal, Reply, Want};
 use crate::wire::bencode::{Decoder, Length, Room, Sink, check_canonical, put_integer, put_length, put_string};
-use crate::wire::{Wire, WireError};
+use netbelt_wire::{Wire, WireError};
 
 /// Maximum bencoded size of a value that this node stores (BEP 44).
 const MAX_STORED: usize = 1000;

@@ -10,7 +10,7 @@ use crate::kademlia::{
 };
 use crate::protocol::Input;
 use crate::protocol::testing::{Bench, StepEffects};
-use crate::wire::Wire;
+use netbelt_wire::Wire;
 
 fn node() -> Bench<Kademlia> {
     Bench::start(Kademlia::new(config(1)))

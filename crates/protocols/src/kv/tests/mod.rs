@@ -17,7 +17,7 @@ use super::snapshot::{FORMAT, SnapshotError};
 use super::state::State;
 use super::store::Store;
 use super::view::ViewId;
-use crate::defaults::CHUNK_BYTES;
+use netbelt_wire::defaults::CHUNK_BYTES;
 
 fn set(key: &str, value: &str) -> Operation {
     Operation::Set { key: Bytes::from(key.to_owned()), value: Bytes::from(value.to_owned()), condition: None }

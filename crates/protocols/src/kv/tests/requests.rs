@@ -5,7 +5,6 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{chunks, restore, set, snapshot};
-use crate::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 use crate::kv::entry::Entry;
 use crate::kv::leases::{LeaseId, MAX_ENDS_PER_TICK, MAX_TICK, MAX_TTL};
 use crate::kv::lock::gets;
@@ -14,8 +13,9 @@ use crate::kv::txn::{Compare, Delete, Get, Lifetime, MAX_OPERATIONS, Op, Put, Re
 use crate::kv::{Gone, KeyValue, Outcome, SessionId, SessionRequest, State};
 use crate::memory::{HistoryRoom, Limits};
 use crate::replicated::Application;
-use crate::wire::Wire;
 use crate::wire::testing::encoded;
+use netbelt_wire::Wire;
+use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 const TTL: Duration = Duration::from_secs(1);
 

@@ -103,7 +103,7 @@ fn leader_steps_down_if_its_disk_stalls() {
         node.step_with_busy_disk(Input::Elapsed(Timer::Heartbeat));
         assert!(beats < 100, "it leads for ever");
     }
-    assert_eq!(beats * 50 * MS, crate::defaults::DISK_STALL_TIMEOUT);
+    assert_eq!(beats * 50 * MS, netbelt_wire::defaults::DISK_STALL_TIMEOUT);
     let effects = node.step_with_busy_disk(Input::Elapsed(Timer::Election));
     assert!(effects.sent.is_empty() && effects.timers.contains_key(&Timer::Election), "{effects:?}");
     node.step_with_busy_disk(Input::Synced { took: Duration::from_secs(2), more: false });
@@ -125,7 +125,7 @@ fn single_node_cluster_keeps_leader_if_disk_stalls() {
 
 #[test]
 fn election_timeout_grows_if_disk_is_repeatedly_slow() {
-    let usual = crate::defaults::ELECTION_TIMEOUT;
+    let usual = netbelt_wire::defaults::ELECTION_TIMEOUT;
     for (syncs, more) in [(0, 0), (1, 0), (37, 0), (50, 50), (250, 850)] {
         let mut node = TestNode::with_log(1, &[1]).with_syncs_of(syncs * MS);
         let effects = node.step_with_busy_disk(Input::Elapsed(Timer::Election));

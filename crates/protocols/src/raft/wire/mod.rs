@@ -9,8 +9,8 @@ use super::configuration::{Configuration, Member, Refusal};
 use super::message::{Append, AppendOutcome, Ballot, Body, InstallSnapshot, Message, Round};
 use super::record::{Checkpoint, HardState, Record};
 use super::types::{Entry, Index, Payload, Position, Term};
-use crate::node_id::NodeId;
-use crate::wire::{Wire, WireError, at_end, put_sized, take_bool, take_sized};
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::{Wire, WireError, at_end, put_sized, take_bool, take_sized};
 
 mod tag {
     //! The first byte of a message. Tags 7, 8 and 12 are used by the messages of `replicated`.

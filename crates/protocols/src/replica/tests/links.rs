@@ -9,7 +9,7 @@ use super::node::{TestNode, at, config, entries, leader, n, sent_to};
 use crate::protocol::testing::StepEffects;
 use crate::protocol::{Input, Observation, Protocol, Time};
 use crate::replica::{Body, Config, Message, Position, Replica, RoleName, Rule, Timer};
-use crate::wire::Wire;
+use netbelt_wire::Wire;
 
 const TICK: Duration = Duration::from_millis(50);
 const DELAY: Duration = Duration::from_millis(200);

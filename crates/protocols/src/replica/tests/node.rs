@@ -8,9 +8,9 @@ use super::super::{
 };
 use crate::kv::command::{EncodedRequest, Operation, SessionRequest};
 use crate::kv::state::State;
-use crate::node_id::NodeId;
 use crate::protocol::testing::{Bench, StepEffects};
 use crate::protocol::{Input, Time};
+use netbelt_wire::node_id::NodeId;
 
 pub(super) fn n(number: usize) -> NodeId {
     NodeId::numbered(number)

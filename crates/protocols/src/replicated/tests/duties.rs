@@ -8,11 +8,11 @@ use crate::kv::leases::{LeaseId, MAX_TICK, TICK_INTERVAL};
 use crate::kv::request::{OpResult, Read, Reply, Request};
 use crate::kv::txn::{Delete, Lifetime, Op, Span};
 use crate::kv::{EncodedRequest, Outcome, StoreNode};
-use crate::node_id::NodeId;
 use crate::protocol::Input;
 use crate::protocol::testing::{Bench, StepEffects};
 use crate::raft::{self, Append, AppendOutcome, Ballot, Body, Payload, Position, Round, Term};
 use crate::replicated::{Answer, Application, Ask, Command, Message, RequestId, Timer};
+use netbelt_wire::node_id::NodeId;
 
 const TTL: Duration = Duration::from_secs(1);
 

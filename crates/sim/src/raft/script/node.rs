@@ -9,8 +9,8 @@ use super::writes::Writes;
 use crate::observe::object;
 use crate::raft::checker::Checker;
 use crate::script::{Late, Node};
-use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{self, Config, Index, Raft, Recovered, Recovery, Ticket};
+use netbelt_wire::node_id::NodeId;
 
 pub enum Own {
     /// Proposes a command on a node.

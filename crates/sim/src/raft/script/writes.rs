@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::json;
 
 use crate::observe::Label;
-use netbelt_protocols::defaults::REQUEST_TIMEOUT;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::{Event, Position, Term, Ticket};
+use netbelt_wire::defaults::REQUEST_TIMEOUT;
 
 #[derive(Clone, Default)]
 pub(super) struct Writes {

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use bytes::{Bytes, BytesMut};
 use netbelt_protocols::kademlia::{Id, Item, Message, Signed};
-use netbelt_protocols::wire::Wire;
+use netbelt_wire::Wire;
 use serde_json::Value;
 
 /// Returns one top-level entry of `bep-examples.json`.

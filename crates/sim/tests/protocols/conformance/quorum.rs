@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use netbelt_protocols::quorum::{majority, reached_by_majority};
+use netbelt_wire::quorum::{majority, reached_by_majority};
 
 use super::transcript::{Case, read};
 use super::{print_uncaptured, vectors};

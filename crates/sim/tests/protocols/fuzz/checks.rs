@@ -11,7 +11,7 @@ use netbelt_protocols::host::{Host, Output};
 use netbelt_protocols::kademlia::{Body, Config, Endpoint, Kademlia, Message};
 use netbelt_protocols::protocol::{Input, Time};
 use netbelt_protocols::wire::bencode::check_canonical;
-use netbelt_protocols::wire::{Wire, WireError};
+use netbelt_wire::{Wire, WireError};
 
 /// Checks that netbelt and `bendy` agree on whether `bytes` are canonical bencode, except where netbelt's size limits apply.
 pub(crate) fn bencode(bytes: &[u8]) {

@@ -7,8 +7,8 @@ use std::fs::File;
 use std::io::Read;
 
 use super::flags::{self, Effect};
-use crate::command::escape::escaped;
-use crate::command::{Failure, OrFail, args};
+use netbelt_cli::escape::escaped;
+use netbelt_cli::{Failure, OrFail, args};
 
 mod yaml;
 

@@ -1,0 +1,26 @@
+//! The configuration of a node of the bully election.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use netbelt_protocols::bully::{self, Id, Term};
+use tokio::sync::watch;
+
+use crate::bully::api::FailedRuns;
+use netbelt_client::documents::CommandState;
+
+pub struct Config {
+    pub machine: bully::Config,
+    /// True if the user has set the timeout, which then does not follow the network.
+    pub has_fixed_timeout: bool,
+    pub peers: BTreeMap<Id, String>,
+    /// False if the node needs no data directory: it runs without a quorum, or is alone.
+    pub stores_votes: bool,
+    /// Lead only in terms above this one.
+    pub first_term: Term,
+    /// Delay and loss rate of outgoing messages, for experiments.
+    pub faults: (Duration, f64),
+    /// The state of the leader's command, for the status.
+    pub command: watch::Receiver<Option<CommandState>>,
+    pub failed_runs: watch::Receiver<FailedRuns>,
+}

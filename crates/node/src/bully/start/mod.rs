@@ -1,0 +1,126 @@
+//! Starts a node of the bully election.
+
+mod config;
+mod recovery;
+
+use std::collections::BTreeMap;
+use std::future;
+use std::sync::Arc;
+
+use netbelt_protocols::bully::{self, Bully, Event, Id, Term};
+use netbelt_wire::defaults::CONNECT_TIMEOUT;
+use tokio::time::Instant;
+
+pub use self::config::Config;
+use self::recovery::{Recovered, recover};
+use crate::bully::api::{Api, BullyProtocol, NodeInfo, Publisher, name_of, publish_warnings, timeout_warning};
+use crate::disk;
+use crate::http::monitoring::feed::Feed;
+use crate::net::advertise::ServerAddress;
+use crate::net::driver::{Driver, Handle};
+use crate::net::fault_injection::FaultyTransport;
+use crate::net::links::Links;
+use crate::peering::roster::Settings;
+use crate::runtime::error::{Error, entropy};
+use crate::runtime::reach::warn_if_unreachable;
+use crate::runtime::site::{Node, Site};
+use crate::runtime::waiting::{wait_until_admitted, warn_once};
+
+/// Returns the node, its machine, and the origin of the machine's time. `on_stop` runs at the start of the shutdown.
+/// `on_event` also gets the term before the event.
+pub fn start(
+    site: Site,
+    config: Config,
+    mut on_event: Box<dyn FnMut(Event, Term) + Send>,
+    on_stop: impl Future<Output = ()> + Send + 'static,
+) -> Result<(Node, Handle<Bully>, Instant), Error> {
+    let Recovered { mut machine, writer, memory } = recover(&site, &config)?;
+    if config.has_fixed_timeout {
+        machine.fix_timeouts();
+    }
+    let Config { machine: settings, peers, faults: (delay, loss), command, failed_runs, .. } = config;
+    let known = memory.as_ref().map(|memory| Arc::clone(&memory.known));
+    let ((writer, disk), links, feed, tasks) = (writer.unzip(), Links::default(), Feed::default(), site.tasks());
+    let addrs = peers.iter().map(|(id, addr)| (name_of(*id), addr.clone())).collect();
+    let roster =
+        site.roster::<BullyProtocol>(shared_settings(&settings, &peers), addrs, known.clone(), links.clone())?;
+    let roster = Arc::new(roster.with_pings::<Bully>());
+    let mut publisher = Publisher::new(feed.clone(), settings.id, settings.rule, machine.term());
+    let on_event = move |event: Event| {
+        if let (Some(known), Event::Leader { term, .. }) = (&known, event) {
+            known.has_seen_term(term.0);
+        }
+        if let (Some(known), Event::PeerUp { peer }) = (&known, event)
+            && let Err(error) = known.record_voter(&peer.to_string())
+        {
+            tracing::warn!("{error}");
+        }
+        on_event(event, publisher.term());
+        publisher.on_event(event);
+    };
+    let transport = FaultyTransport::new(links.clone(), delay, loss, entropy()?);
+    let (driver, handle) = Driver::new(machine, entropy()?, site.busy_poll, writer, transport, on_event);
+    links.measure_for(&handle, settings.heartbeat);
+    tasks.spawn(publish_warnings(feed.clone(), settings.id, failed_runs.clone()));
+    tasks.spawn(warn_once(handle.clone(), timeout_warning));
+
+    let (addr, names, epoch) = (site.addr.to_string(), site.host_names(), driver.epoch());
+    let info = NodeInfo {
+        id: settings.id,
+        addr,
+        names,
+        roster: Arc::clone(&roster),
+        may_cut: site.may_cut,
+        command,
+        disk,
+        epoch,
+        failed_runs,
+    };
+    feed.end_at(site.stop.clone());
+    let api = Api::new(handle.clone(), info, feed).with_openapi(site.openapi);
+    let place = ServerAddress::Listening(site.addr);
+    tasks.spawn(Arc::clone(&roster).follow(place.clone()));
+    tasks.spawn(Arc::clone(&roster).fetch_pings(handle.clone(), (epoch, settings.heartbeat), place.clone()));
+    tasks.spawn(warn_if_unreachable(place, peers.into_values().collect(), site.names));
+    let (machine, failing) = (handle.clone(), tasks.clone());
+    tasks.spawn(async move {
+        let start_up = async {
+            wait_until_admitted(&roster, settings.timeout.min(CONNECT_TIMEOUT)).await?;
+            if let Some(memory) = memory {
+                let (doubted, peers) = memory.enter_cluster()?;
+                let _ = machine.configure(move |machine| machine.await_peers(doubted, peers)).await;
+            }
+            roster.start();
+            let _ = machine.start().await; // fails only if the driver has stopped
+            future::pending::<Result<(), Error>>().await
+        };
+        // Keep checking for another node with the same id, to prevent two leaders. One check can miss a node that starts at the same time.
+        failing.fail(tokio::select! {
+            biased;
+            reason = roster.until_duplicate() => Error::Refused { reason },
+            Err(error) = start_up => error,
+        });
+    });
+    let failing = tasks.clone();
+    let halt = move |error: &disk::Error| {
+        tracing::error!("{error}. This node exits"); // another node takes over
+        failing.fail(Error::Halted { reason: error.to_string() });
+    };
+    Ok((Box::pin(site.launch(tasks, api, driver, on_stop, halt)), handle, epoch))
+}
+
+/// Returns the settings that must be the same on every node.
+fn shared_settings(config: &bully::Config, peers: &BTreeMap<Id, String>) -> Settings {
+    let mut nodes: Vec<_> = peers.keys().chain([&config.id]).collect();
+    nodes.sort_unstable();
+    let nodes: Vec<_> = nodes.into_iter().map(Id::to_string).collect();
+    Settings(vec![
+        ("nodes", nodes.join(",")),
+        ("rule", config.rule.as_str().to_owned()),
+        ("quorum", Settings::switch(config.quorum)),
+        ("sticky", Settings::switch(config.sticky)),
+        ("heartbeat", Settings::time(config.heartbeat)),
+        ("timeout", Settings::time(config.timeout)),
+        ("grace", Settings::time(config.grace)),
+    ])
+}

@@ -1,0 +1,284 @@
+//! State that the request handlers of the key-value store share.
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{Either, FutureExt};
+use hyper::{HeaderMap, StatusCode};
+use netbelt_protocols::kv::holds::Hold;
+use netbelt_protocols::kv::request::{Read, Rejection, Reply, Request};
+use netbelt_protocols::kv::txn::{Op, Span, Txn};
+use netbelt_protocols::kv::{EncodedRequest, KeyValue, SessionId, StoreNode};
+use netbelt_protocols::replicated::{Answer, Application, Ask, RequestError};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio_util::sync::CancellationToken;
+
+use super::listeners::Listeners;
+use super::node::{RaftApi, is_stale};
+use super::outage::{Kind, Outage, Outages};
+use super::switch;
+use crate::http::exchange::request::Parameters;
+use crate::http::exchange::transfers::Transfers;
+use crate::kv::items::session_refusal;
+use crate::kv::keys::session_of;
+use crate::limits::budget::Budget;
+use crate::raft::api::watch::watchers::Watchers;
+use crate::raft::store::cost::{MAX_SCANNED_KEYS, collect_scans, has_too_many_keys, is_wide};
+use crate::raft::store::history;
+use crate::raft::store::lock_queues::LockQueues;
+use crate::reply::Refusal;
+
+/// How long the response to a rejected write can wait for the exact reason.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Returns the error for reading the local store of a node that has never joined a cluster. An empty result would be misleading.
+pub(super) fn no_data_error() -> Refusal {
+    let why = "this node has no data, because it has not joined its cluster: /health shows the reason";
+    Refusal::unavailable(why).retry_after(1)
+}
+
+pub(in crate::raft) struct StoreApi {
+    node: Arc<RaftApi<KeyValue>>,
+    pub(in crate::raft) watchers: Watchers,
+    pub(in crate::raft) outages: Outages,
+    pub(super) backups: Transfers,
+    pub(super) lock_queues: LockQueues,
+    pub(super) lock_waiters: Semaphore,
+    pub(in crate::raft) shutdown: CancellationToken,
+    wide_requests: Semaphore,
+}
+
+impl Deref for StoreApi {
+    type Target = RaftApi<KeyValue>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.node
+    }
+}
+
+impl StoreApi {
+    pub(super) fn new(node: Arc<RaftApi<KeyValue>>, listeners: &Listeners<Reply>) -> Self {
+        let (published, shutdown) = (listeners.published_version.subscribe(), listeners.shutdown.clone());
+        let recording = history::record_ages(Arc::clone(&node.info.ages), published.clone());
+        tokio::spawn(shutdown.clone().run_until_cancelled_owned(recording));
+        let watchers = Watchers::new(node.machine.handle.clone(), published, shutdown);
+        Self {
+            lock_queues: LockQueues::start(node.machine.handle.clone()),
+            node,
+            watchers,
+            outages: Outages::default(),
+            backups: Transfers::new("application/octet-stream"),
+            lock_waiters: Semaphore::new(Budget::of_process().lock_waiters()),
+            shutdown: listeners.shutdown.clone(),
+            wide_requests: Semaphore::new(Budget::of_process().wide_requests()),
+        }
+    }
+
+    /// Returns the response to a `write` that the machine has rejected as overloaded, which is also how a leader reports a full store.
+    async fn explain_rejection(&self, write: &EncodedRequest) -> Refusal {
+        let if_full = async || {
+            let (info, write) = (self.info.clone(), write.clone());
+            let check = self.machine.inspect(move |machine| {
+                info.usage(machine).filter(|usage| machine.state().would_exceed(&write, usage.write_limit()))
+            });
+            check.await.ok().flatten()
+        };
+        let mut usage = if_full().await;
+        if usage.is_none() && self.info.disk.stall_reason().is_none() {
+            // A follower may not have applied the writes that filled the store.
+            drop(self.request(Ask::Version, CATCH_UP_TIMEOUT).await);
+            usage = if_full().await;
+        }
+        usage.zip(self.info.quota.as_ref()).map_or_else(Refusal::overloaded, |(usage, quota)| quota.reject(&usage))
+    }
+
+    /// Runs `read` on the state, once no large entry is applied only in part.
+    pub(in crate::raft) async fn inspect_whole<T: Send + 'static>(
+        &self,
+        read: impl Fn(&StoreNode) -> T + Send + 'static,
+    ) -> Result<T, Refusal> {
+        Ok(self.machine.handle.until(move |machine| (!machine.application().is_busy()).then(|| read(machine))).await?)
+    }
+
+    /// Returns the refusal of a node whose data the cluster never has. Unlike after a disk's fault, not even a stale read is right.
+    pub(in crate::raft) fn contradiction(&self) -> Option<Refusal> {
+        let why = self.machine.halted.get().filter(|_| self.info.first_contact.is_contradicted())?;
+        Some(Refusal::unavailable(why).retry_after(5))
+    }
+
+    /// Waits after a start, at most for `timeout`, for the leader that can contradict this node.
+    pub(in crate::raft) async fn check_local_data(&self, timeout: Duration) -> Result<(), Refusal> {
+        self.info.first_contact.wait(timeout).await;
+        self.contradiction().map_or(Ok(()), Err)
+    }
+
+    /// Returns the current outage if its kind is at least `least`.
+    pub(in crate::raft) async fn outage(&self, least: Kind) -> Option<Outage> {
+        self.outages.confirmed(self, least).await
+    }
+
+    /// Returns the version of the store, after all writes that were acknowledged before the call.
+    pub(in crate::raft) async fn latest_version(&self, timeout: Duration) -> Result<u64, Refusal> {
+        let Answer::Version(version) = self.request(Ask::Version, timeout).await?? else {
+            unreachable!("each kind of request has its kind of answer")
+        };
+        Ok(version)
+    }
+
+    /// Keeps all steps that this node has. A reader calls this before it chooses its version.
+    pub(in crate::raft) async fn hold_history(&self) -> Result<Hold, Refusal> {
+        self.machine.inspect(|machine| machine.store().hold(machine.changes().kept_version())).await
+    }
+
+    /// Passes `request` to the store. Waits for the switch if the request needs it.
+    pub(in crate::raft) fn execute(
+        &self,
+        request: Request,
+        Call { session, timeout, stale }: Call,
+    ) -> impl Future<Output = Result<Reply, Refusal>> {
+        let mut scans = Vec::new();
+        if let Request::Txn(txn) = &request {
+            collect_scans(txn, &mut scans);
+        }
+        let is_wide = is_wide(&request);
+        match request.into_ask(session.as_ref(), stale) {
+            // The future of the usual request stays small.
+            Ok(ask) if scans.is_empty() && !stale && !is_wide => Either::Left(self.submit(ask, timeout)),
+            ask => Either::Right(Box::pin(async move {
+                let ask = match ask {
+                    Ok(ask) => ask,
+                    Err(why) => {
+                        return Ok(Reply::Rejected { version: self.watchers.published_version(), oldest: 0, why });
+                    }
+                };
+                if stale {
+                    self.check_local_data(timeout).await?;
+                }
+                if !scans.is_empty() {
+                    self.check_scans(scans).await?;
+                }
+                let _turn = if is_wide { Some(self.wait_for_turn(timeout).await?) } else { None };
+                if let Ask::ReadStale(Read::Request(request)) = &ask
+                    && let Some(reply) = self.read_durable(request.clone()).await?
+                {
+                    return Ok(reply);
+                }
+                self.submit(ask, timeout).await
+            })),
+        }
+    }
+
+    fn submit(&self, ask: Ask<KeyValue>, timeout: Duration) -> impl Future<Output = Result<Reply, Refusal>> {
+        match ask {
+            Ask::Write(write) => Either::Left(self.write(write, timeout)),
+            read => Either::Right(self.call(read, timeout).map(|reply| Ok(reply??))),
+        }
+    }
+
+    /// Waits for the switch if `write` needs it. Fails if its session is rejected.
+    pub(super) async fn write(&self, write: EncodedRequest, timeout: Duration) -> Result<Reply, Refusal> {
+        loop {
+            let is_overloaded = match self.call(Ask::Write(write.clone()), timeout).await? {
+                Ok(Reply::Rejected { why: Rejection::NotSwitched, .. }) => false,
+                Ok(Reply::Outcome(outcome)) if outcome.rejects_session() => return Err(session_refusal(&outcome)),
+                Err(RequestError::Overloaded) => true,
+                reply => return Ok(reply?),
+            };
+            if is_overloaded {
+                return Err(Box::pin(self.explain_rejection(&write)).await);
+            }
+            Box::pin(switch::wait(self, 3, timeout)).await?;
+        }
+    }
+
+    async fn check_scans(&self, scans: Vec<Span>) -> Result<(), Refusal> {
+        if self.machine.inspect(move |machine| has_too_many_keys(machine.state().store(), &scans)).await? {
+            let why = format!("a transaction compares or counts at most {MAX_SCANNED_KEYS} keys. Use smaller ranges");
+            return Err(Refusal::with_code(StatusCode::BAD_REQUEST, "too_many_operations", &why));
+        }
+        Ok(())
+    }
+
+    async fn wait_for_turn(&self, timeout: Duration) -> Result<SemaphorePermit<'_>, Refusal> {
+        let turn = tokio::time::timeout(timeout, self.wide_requests.acquire()).await;
+        turn.ok().and_then(Result::ok).ok_or_else(Refusal::overloaded)
+    }
+
+    /// Reads without waiting for the disk. Returns `None` if the result may depend on a change that is not durable yet.
+    async fn read_durable(&self, request: Request) -> Result<Option<Reply>, Refusal> {
+        let published = self.watchers.published_version();
+        let read = self.machine.inspect(move |machine| {
+            machine.state().has_data().then(|| {
+                let Request::Txn(txn) = &request else { return None };
+                read_published(machine.application(), txn, published)
+            })
+        });
+        let reply = read.await?.ok_or_else(no_data_error)?;
+        self.info.stale_reads.inc_by(reply.is_some().into());
+        Ok(reply)
+    }
+}
+
+/// How a request is passed to the store.
+#[derive(Clone, Debug)]
+pub(in crate::raft) struct Call {
+    pub(in crate::raft) session: Option<SessionId>,
+    pub(in crate::raft) timeout: Duration,
+    /// Applies to reads.
+    pub(in crate::raft) stale: bool,
+}
+
+impl Call {
+    pub(in crate::raft) const fn within(timeout: Duration) -> Self {
+        Self { session: None, timeout, stale: false }
+    }
+
+    pub(super) fn of(parameters: &Parameters<'_>, headers: &HeaderMap) -> Result<Self, Refusal> {
+        Ok(Self { session: session_of(headers)?, stale: is_stale(parameters)?, ..Self::within(parameters.timeout()?) })
+    }
+}
+
+/// Returns `None` if a later entry has changed a key of `txn`. An entry in progress does not count, because no client has seen it, and
+/// each read would scan all its steps.
+fn read_published(application: &KeyValue, txn: &Txn, published: u64) -> Option<Reply> {
+    let (state, complete) = (application.state(), application.version());
+    let mut later = state.store().changes().steps_after(published).ok()?.take_while(|step| step.version() <= complete);
+    if later.any(|step| reads_key(txn, step.key())) {
+        return None;
+    }
+    state.read_at(txn, published).filter(|reply| matches!(reply, Reply::Txn { .. }))
+}
+
+fn reads_key(txn: &Txn, key: &[u8]) -> bool {
+    let reads = |op: &Op| match op {
+        Op::Get(get) => get.span.contains(key),
+        Op::Txn(txn) => reads_key(txn, key),
+        Op::Put(_) | Op::Delete(_) => false,
+    };
+    txn.compares.iter().any(|compare| compare.span.contains(key)) || txn.success.iter().chain(&txn.failure).any(reads)
+}
+
+#[cfg(test)]
+mod tests {
+    use netbelt_protocols::kv::entry::Entry;
+    use netbelt_protocols::kv::txn::{Delete, Get, Put};
+
+    use super::*;
+
+    #[test]
+    fn stale_read_ignores_a_large_delete_until_it_is_complete() {
+        let mut store = KeyValue::default();
+        let entry = |op: Op| Entry::Request(None, Request::Txn(op.into()));
+        store.apply(Entry::Request(None, Request::SwitchTo4), false);
+        for number in 0..5000 {
+            store.apply(entry(Op::Put(Put::new(format!("k{number}").into(), "v".into()))), false);
+        }
+        let get = Txn::from(Op::Get(Get::new(Span::Key("k0".into()))));
+        let before = read_published(&store, &get, 5000).unwrap();
+        store.apply(entry(Op::Delete(Delete { span: Span::prefix("k".into()), previous: false })), false);
+        assert_eq!(read_published(&store, &get, 5000), Some(before));
+        store.resume();
+        assert_eq!(read_published(&store, &get, 5000), None);
+    }
+}

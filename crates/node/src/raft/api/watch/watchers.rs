@@ -1,0 +1,102 @@
+//! Registers watchers and limits their number.
+
+use std::sync::Arc;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::pages::Filter;
+use super::stream::{Connection, Watcher};
+use super::time_budget::{Clock, TimeBudget};
+use crate::http::connection::hangup::{StreamSlot, TimeSpent};
+use crate::http::exchange::events;
+use crate::net::driver::{Handle, Stopped};
+use crate::raft::watch::{Engine, Follower, Hub};
+use crate::reply::{Refusal, Reply};
+use netbelt_protocols::kv::StoreNode;
+use netbelt_protocols::kv::holds::Hold;
+use netbelt_wire::defaults::MAX_WATCHERS;
+
+/// State that all watchers of a node share.
+#[derive(Debug)]
+pub(in crate::raft) struct Watchers {
+    published_version: watch::Receiver<u64>,
+    shutdown: CancellationToken,
+    slots: Arc<Semaphore>,
+    engine: Arc<Engine<Watcher>>,
+    time_spent: TimeSpent,
+}
+
+impl Watchers {
+    /// Starts the task that sends changes to watchers. The task sends no change newer than `published_version`, and stops on `shutdown`.
+    pub(in crate::raft) fn new(
+        node: Handle<StoreNode>,
+        published_version: watch::Receiver<u64>,
+        shutdown: CancellationToken,
+    ) -> Self {
+        let (engine, time_spent) = (Engine::new(Hub::for_events()), TimeSpent::default());
+        let follower = Follower { engine: Arc::clone(&engine), machine: node, published: published_version.clone() };
+        let task = shutdown.clone().run_until_cancelled_owned(follow(follower, time_spent.clone()));
+        let stopping = Arc::clone(&engine);
+        tokio::spawn(async move {
+            task.await;
+            stopping.hub().stop();
+        });
+        Self { published_version, shutdown, slots: Arc::new(Semaphore::new(MAX_WATCHERS)), engine, time_spent }
+    }
+
+    /// Returns the latest version that may be sent to watchers.
+    pub(in crate::raft) fn published_version(&self) -> u64 {
+        *self.published_version.borrow()
+    }
+
+    /// Returns the published version as it changes, and the token that is cancelled when it no longer does.
+    pub(in crate::raft) fn publication(&self) -> (watch::Receiver<u64>, CancellationToken) {
+        (self.published_version.clone(), self.shutdown.clone())
+    }
+
+    /// Reserves a slot for a new watcher. Fails if the node is stopping or has too many watchers.
+    pub(in crate::raft) fn reserve_slot(&self) -> Result<OwnedSemaphorePermit, Refusal> {
+        if self.shutdown.is_cancelled() {
+            return Err(Stopped.into());
+        }
+        let slot = Arc::clone(&self.slots).try_acquire_owned();
+        slot.map_err(|_| Refusal::unavailable("too many watchers").retry_after(5))
+    }
+
+    /// Ends all current streams with the event `unavailable`, so that the clients resume at another node.
+    pub(in crate::raft) fn end_all(&self, why: &str) {
+        self.engine.with_hub(|hub| hub.end_all(why));
+    }
+
+    /// Returns a response that streams the changes that pass `filter`, starting after version `after`.
+    pub(in crate::raft) fn subscribe(
+        &self,
+        filter: Filter,
+        after: u64,
+        hold: Hold,
+        slot: OwnedSemaphorePermit,
+    ) -> Result<Reply, Refusal> {
+        let (parts, body) = mpsc::channel(1);
+        let cut = CancellationToken::new();
+        let (connection, published) = (Connection { parts, abort: cut.clone() }, self.published_version());
+        self.engine
+            .with_hub(|hub| hub.join(filter, after, connection, published).map(|()| hub.adopt(hold)))
+            .ok_or(Stopped)?;
+        Ok(events::reply(body, StreamSlot::new(cut, self.time_spent.clone(), slot)))
+    }
+}
+
+/// Runs the engine within its share of the time, until the machine stops.
+async fn follow(mut follower: Follower<Watcher>, spent: TimeSpent) {
+    let (clock, mut budget) = (Clock::start(), TimeBudget::default());
+    loop {
+        let until_review = follower.engine.hub().review(Instant::now());
+        let Ok(took) = follower.step(sleep(until_review)).await else { return };
+        // The watchers' connection tasks were woken before this task, so `spent` already includes the time that they took to send.
+        if let Some(pause) = budget.charge(took + spent.take(), clock.read()) {
+            sleep(pause).await;
+        }
+    }
+}
