@@ -6,7 +6,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
 
 use netbelt_base::line_reader::{Line, LineReader};
-pub use netbelt_os::process::Exit as CommandExit;
+pub(crate) use netbelt_os::process::Exit as CommandExit;
 use netbelt_os::process::{receive_descriptor, send_descriptor};
 use rustix::time::{ClockId, clock_gettime};
 use tokio::io::BufReader;
