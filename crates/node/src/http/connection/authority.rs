@@ -1,8 +1,11 @@
 //! Makes the `:authority` of gRPC clients acceptable to the crate h2, which resets a stream unless it is one host.
 //!
-//! gRPC's C core sends its whole list of endpoints, and etcd's client 3.5.0 sends `#initially=[...]`. The filter follows the frames
-//! (RFC 9113 §4.1) and their fields (RFC 7541 §6), and overwrites such a value from its first illegal character on. No value gets longer, so
-//! h2's table of fields keeps all entries of the client's.
+//! gRPC's C core sends its whole list of endpoints, and etcd's client 3.5.0 sends `#initially=[...]`. The filter
+//! follows the frames (RFC 9113 §4.1) and their fields (RFC 7541 §6), and overwrites such a value from its first
+//! illegal character on. No value gets longer, so h2's table of fields keeps all entries of the client's.
+//!
+//! h2 0.4 has no option to relax this check, and resets the stream before hyper or tonic receives the request.
+//! hyperium/h2#487 proposes to relax it for the paths of Unix sockets.
 
 const PREFACE_BYTES: usize = 24;
 const HEAD_BYTES: usize = 9;

@@ -1,7 +1,11 @@
 //! Makes a certificate that etcd accepts acceptable to webpki, and reads its names.
 //!
-//! webpki rejects a leaf of version 1, and one that is marked as a CA. OpenSSL's defaults create both. So webpki gets a copy of version 3
-//! without that mark, and the issuer's signature is verified against the original.
+//! webpki rejects a leaf of version 1, and one that is marked as a CA. OpenSSL's defaults create both. So webpki gets a
+//! copy of version 3 without that mark, and the issuer's signature is verified against the original.
+//!
+//! x509-cert 0.3 cannot make the copy, because a parsed certificate is read-only. It is also too strict for reading the
+//! fields: it rejects a certificate with a date before 1970 or a malformed subject, and one malformed alternative name
+//! hides all the others.
 
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

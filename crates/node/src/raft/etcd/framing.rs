@@ -1,4 +1,8 @@
 //! Splits a request body into messages: by gRPC's length prefixes, or after each JSON object.
+//!
+//! tonic 0.14 cannot keep to the node's memory budget. It allocates a whole request as soon as it reads the prefix,
+//! whereas `streams` waits for room. It also encodes a whole response into one buffer, whereas `pieces` keeps pace with
+//! the client.
 
 use std::io::Read;
 

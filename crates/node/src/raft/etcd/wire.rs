@@ -1,7 +1,11 @@
 //! The two encodings of a message: protobuf for gRPC, and JSON for the gateway.
 //!
-//! [`messages!`] generates only a struct and a [`Table`] of its fields. The codecs take any table as a trait object, so that they are
-//! compiled once instead of once for each message. Only the encoder of protobuf is generated, because each response needs it.
+//! [`messages!`] generates only a struct and a [`Table`] of its fields. The codecs take any table as a trait object, so
+//! that they are compiled once instead of once for each message. Only the encoder of protobuf is generated, because
+//! each response needs it.
+//!
+//! prost 0.14 limits the depth of a message, but not its memory: an empty `RequestOp` takes 2 bytes on the wire, and
+//! over 100 in a list. buffa 0.10 has a memory limit, but its generated types do not apply it to JSON.
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};

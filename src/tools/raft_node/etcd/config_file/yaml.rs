@@ -1,4 +1,7 @@
 //! Reads a small YAML document into a tree. Mappings keep their order, their lines and their duplicates.
+//!
+//! serde-saphyr 3.3 saves no code here. It passes a number to a visitor without its spelling, and its merges drop
+//! replaced keys, so it needs a second tree and our own merging.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,8 @@
-//! One gRPC connection to etcd. The JSON gateway would not do: it is often disabled, and it rejects the names in client certificates.
+//! One gRPC connection to etcd. The JSON gateway would not do: it is often disabled, and it rejects the names in client
+//! certificates.
+//!
+//! tonic 0.14 yields only whole messages, so a timeout around it cannot distinguish a stall from a large response on a
+//! slow link. It would also need a codec for our messages and a connector for our TLS.
 
 use std::error::Error;
 use std::fmt::Display;
