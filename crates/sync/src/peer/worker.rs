@@ -25,7 +25,7 @@ use super::status::SyncStatus;
 use crate::folder::{is_full, reserve};
 use crate::merge::DeviceId;
 use crate::peer::noise::End;
-use crate::sync::{Copies, Engine, LogError, Walk};
+use crate::sync::{Copies, Engine, LogError, Role, Walk};
 use netbelt_base::tcp;
 use netbelt_base::threads;
 
@@ -132,7 +132,10 @@ impl Worker {
         let work = move || {
             let _span = span.enter();
             let mut freed_last = None;
-            let open = |disk| Engine::open(disk, own.key.clone(), life, past, engine::clock(epoch), true);
+            let open = |disk| {
+                let role = if receives_only { Role::mirror() } else { Role::peer() };
+                Engine::open(disk, own.key.clone(), role, life, past, engine::clock(epoch), true)
+            };
             let opened = open(disk).or_else(|error| match (&error, own.disk()) {
                 (LogError::Disk(cause), Ok(disk)) if is_full(cause) && reserve::release(&disk) => open(disk),
                 _ => Err(error),
@@ -150,9 +153,6 @@ impl Worker {
                 }
                 let was_compared = walk.is_some();
                 drop(walk); // the run needs the memory
-                if receives_only {
-                    engine.receive_only();
-                }
                 let status = |now| drop(status_sender.send_replace(now));
                 engine::run(&own, (engine, to_watcher), epoch, config, &inbox, &mut on_event, status)?;
                 if was_compared && config.expects_peer {

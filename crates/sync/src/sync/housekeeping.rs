@@ -118,7 +118,7 @@ impl<F: FileSystem> Engine<F> {
     fn end_allowance(&mut self) {
         if self.allowance_ends_with_scan && self.has_reached(Goal::Judged) {
             self.allowance_ends_with_scan = false;
-            self.shared.guard.allow(0);
+            self.shared.scan.guard_mut().allow(0);
         }
     }
 
@@ -150,18 +150,16 @@ impl<F: FileSystem> Engine<F> {
         if self.is_due(Timer::Replaced) {
             let now = self.shared.clock.now;
             self.replaced_check_at = now + REPLACED_CHECK_INTERVAL;
-            match self.shared.store.remove_twins(&self.shared.disk) {
-                Ok((written, has_more)) => {
-                    self.shared.late.suspects.extend(written);
-                    self.replaced_check_at = if has_more { now } else { self.replaced_check_at };
-                }
+            match self.shared.versions.check_replaced(&self.shared.disk) {
+                Ok(true) => self.replaced_check_at = now,
+                Ok(false) => {}
                 Err(error) => self.shared.record_error(RelPath::private("chunks"), &error),
             }
         }
     }
 
     fn erase_if_needed(&mut self) -> io::Result<()> {
-        if std::mem::take(&mut self.shared.has_to_forget) {
+        if self.shared.versions.begin_forgetting() {
             self.erase_forgotten()?;
         }
         Ok(())
@@ -173,11 +171,11 @@ impl<F: FileSystem> Engine<F> {
             self.is_idle = true;
             self.busy_since = None;
             self.shared.todo.on_idle();
-            self.shared.copies.complete_at_version = None; // files that kept changing were left out
-            self.shared.guard.on_idle();
+            self.shared.versions.copies_mut().review(); // files that kept changing were left out
+            self.shared.scan.guard_mut().on_idle();
             self.send_settled();
             self.schedule_compaction();
-            let state = (self.shared.index.version(), self.shared.log.batches());
+            let state = (self.shared.index.version(), self.shared.journal.batches());
             if self.last_idle_versions.replace(state) != Some(state) {
                 self.shared
                     .notices
@@ -200,7 +198,7 @@ impl<F: FileSystem> Engine<F> {
         let now = self.shared.clock.now;
         let is_resting = now >= *self.busy_since.get_or_insert(now) + MAX_BUSY_TIME && self.has_reached(Goal::Calm);
         if is_resting && !self.allowance_ends_with_scan {
-            self.shared.guard.on_idle();
+            self.shared.scan.guard_mut().on_idle();
         }
         if is_resting && self.compact_at.is_none() {
             self.schedule_compaction();

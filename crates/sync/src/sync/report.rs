@@ -1,6 +1,6 @@
 //! Describes the state of the engine to its caller.
 
-use super::in_step::barrier::Obstacle;
+use super::connection::barrier::Obstacle;
 use super::shared::Shared;
 use super::todo::Queues;
 use super::transfer::fetch;
@@ -22,7 +22,7 @@ impl<F: FileSystem> Engine<F> {
             "looks {checks:?}, listings {listings:?}, found {unpublished:?}, {wanted:?}, gone {:?}, {:?}, \
              {troubles:?}, pause {}, fetches {}, moves {}",
             self.scanner.missing,
-            self.shared.guard,
+            self.shared.scan.guard(),
             rules.has_pause(),
             self.fetches.state(),
             moves.directories.len()
@@ -30,7 +30,7 @@ impl<F: FileSystem> Engine<F> {
     }
 
     pub const fn history(&self) -> &History {
-        &self.shared.history
+        self.shared.journal.history()
     }
 
     /// Returns the paths that cannot be synchronised at present, each with the reason.
@@ -90,7 +90,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns the path, the remaining bytes and the total size of each file that is not installed yet.
     pub fn coming(&self) -> impl Iterator<Item = (&RelPath, u64, u64)> {
-        self.shared.todo.wanted().iter().filter_map(|path| match self.shared.history.tree().at(path)?.entry {
+        self.shared.todo.wanted().iter().filter_map(|path| match self.shared.journal.tree().at(path)?.entry {
             Entry::File { content, size, .. } => {
                 Some((path, self.fetches.remaining_bytes(content).unwrap_or(size), size))
             }
@@ -101,6 +101,6 @@ impl<F: FileSystem> Engine<F> {
     /// Returns the number of files whose deletion waits for the user's confirmation, or `None` if there are none.
     pub fn doubtful_deletes(&self) -> Option<usize> {
         let is_held = |path: &&RelPath| self.shared.index.get(path).is_some_and(|known| known.is_held);
-        Some(self.shared.guard.held().iter().filter(is_held).count()).filter(|files| *files > 0)
+        Some(self.shared.scan.guard().held().iter().filter(is_held).count()).filter(|files| *files > 0)
     }
 }

@@ -48,7 +48,7 @@ impl<F: FileSystem> Engine<F> {
         match timer {
             Timer::Check => shared.todo.next_check_at(),
             Timer::Poll => self.next_poll_at(),
-            Timer::Filling => shared.new_files.next_deadline(),
+            Timer::Filling => shared.scan.delayed_files().next_deadline(),
             Timer::Rules => shared.rules.next_deadline(now),
             Timer::Retry => shared.troubles.next_retry(),
             Timer::Refetch => self.fetches.is_waiting().then_some(self.refetch_at),
@@ -58,9 +58,9 @@ impl<F: FileSystem> Engine<F> {
             Timer::Flush => self.flush_at,
             Timer::SaveIndex => shared.index.is_dirty().then_some(shared.save_at),
             Timer::Compact => self.compact_at.filter(|_| self.is_idle),
-            Timer::Replaced => shared.store.has_twins().then_some(self.replaced_check_at),
+            Timer::Replaced => shared.versions.store().has_twins().then_some(self.replaced_check_at),
             Timer::SizeLimit => self.next_limit_at(),
-            Timer::Space => shared.space.poll_at,
+            Timer::Space => shared.versions.space().next_poll(),
         }
     }
 

@@ -10,7 +10,7 @@
 //! - The last flush, which limits what a power failure can have undone.
 
 mod devices;
-pub mod fuzzing;
+pub(super) mod fuzzing;
 mod path_table;
 pub(super) mod peek;
 mod record;

@@ -75,7 +75,7 @@ impl Installer {
         // Other peers publish the name that the disk has chosen. A mirror would revert it, and install the file again for ever.
         let path = path_of(step);
         let is_file = matches!(step, Step::Install { entry, .. } | Step::Move { entry, .. } if !entry.is_directory());
-        if shared.mirror.is_none() || !is_file {
+        if shared.role.is_two_way() || !is_file {
             return self.apply(shared, step);
         }
         if !self.unstorable.contains(path) {
@@ -113,7 +113,7 @@ impl Installer {
                 let Some(moved) = shared.entry_if_unchanged(from)? else {
                     return Ok(StepOutcome::NeedsScan(from.clone()));
                 };
-                let temp = shared.new_aside();
+                let temp = shared.scratch.new_aside();
                 self.rename(shared, from, &temp)?;
                 if !self.matches_index(shared, &temp, &moved)? {
                     self.rename(shared, &temp, from)?;
@@ -153,13 +153,13 @@ impl Installer {
                         };
                     }
                     Entry::Directory { mode } => {
-                        let temp = shared.new_temp();
+                        let temp = shared.scratch.new_temp();
                         shared.disk.make_directory(&temp, *mode)?;
                         shared.disk.inherit(&path.parent().unwrap_or_default(), &temp);
                         temp
                     }
                     Entry::Symlink { target } => {
-                        let temp = shared.new_temp();
+                        let temp = shared.scratch.new_temp();
                         shared.disk.make_symlink(&temp, target)?;
                         temp
                     }
@@ -224,7 +224,7 @@ impl Installer {
         if shared.is_locked_by_git(path) {
             return Err(io::Error::other("git has locked it. If no git is running, delete the .lock file beside it"));
         }
-        let aside = shared.new_aside();
+        let aside = shared.scratch.new_aside();
         shared.disk.rename_new(temp, &aside)?;
         if let Err(error) = self.place(shared, &aside, path, &known, |it, shared| it.exchange(shared, &aside, path)) {
             shared.disk.rename_new(&aside, temp)?;
@@ -320,7 +320,7 @@ impl Installer {
         self.installed_at.insert(path.clone(), shared.clock.now);
         match self.with_writable_parent(shared, path, |disk| disk.exchange(aside, path)) {
             Err(error) if error.kind() == io::ErrorKind::Unsupported => {
-                let out = shared.new_aside();
+                let out = shared.scratch.new_aside();
                 self.with_writable_parent(shared, path, |disk| disk.rename_new(path, &out))?;
                 if let Err(error) = self.with_writable_parent(shared, path, |disk| disk.rename_new(aside, path)) {
                     self.with_writable_parent(shared, path, |disk| disk.rename_new(&out, path))?;
@@ -346,14 +346,14 @@ impl Installer {
                 Err(error) => Err(error),
             };
         }
-        let temp = shared.new_aside();
+        let temp = shared.scratch.new_aside();
         self.rename(shared, path, &temp)?;
         if !self.matches_index(shared, &temp, &before)? {
             self.rename(shared, &temp, path)?;
             return Ok(StepOutcome::NeedsScan(path.clone()));
         }
         self.record_removed(shared, path)?;
-        shared.guard.on_removed(shared.clock.now, before.stamp.map_or(0, |stamp| stamp.size));
+        shared.scan.guard_mut().on_removed(shared.clock.now, before.stamp.map_or(0, |stamp| stamp.size));
         self.keep_old(shared, path, temp, before, None);
         Ok(StepOutcome::Applied)
     }
@@ -377,7 +377,7 @@ impl Installer {
             let is_directory = stat.kind == Kind::Directory;
             let stays_too = |path: &RelPath| {
                 shared.index.get(path).is_some()
-                    && shared.history.tree().at(path).is_none()
+                    && shared.journal.tree().at(path).is_none()
                     && is_left_behind(&shared.disk, shared.rules.in_force(), path, stat)
             };
             !matches!(stat.kind, Kind::Other(_))
@@ -387,12 +387,12 @@ impl Installer {
             shared.todo.list(path.clone()); // scan the new files first; the deletion is retried later
             return Ok(StepOutcome::Deferred);
         }
-        if shared.history.tree().at(path).is_some() {
+        if shared.journal.tree().at(path).is_some() {
             return Err(io::Error::other(
                 "a peer replaced this directory by a file, but it contains ignored files or special files",
             ));
         }
-        shared.index.set_base(path, shared.history.tree().heads(path));
+        shared.index.set_base(path, shared.journal.tree().heads(path));
         let why = "a peer deleted this directory, but it stays here because it contains ignored files or special files";
         shared.notices.push_back(Notice::Skipped { path: path.clone(), why: why.to_owned() });
         Ok(StepOutcome::Applied)
@@ -453,7 +453,7 @@ impl Installer {
         if known.is_racy {
             shared.recheck(path.clone());
         }
-        shared.guard.on_return(path);
+        shared.scan.guard_mut().on_return(path);
         shared.pass_on_dormant(path);
         shared.index.record_change(path.clone(), known);
         if shared.rules.touch(path, Editor::Peer) {
@@ -461,13 +461,13 @@ impl Installer {
         }
         let after = self.take_latency(shared, path);
         shared.notices.push_back(Notice::Received { path: path.clone(), bytes: Some(bytes), after });
-        if let Some(of) = shared.history.tree().at(path).and_then(|node| node.copy_of.clone()) {
+        if let Some(of) = shared.journal.tree().at(path).and_then(|node| node.copy_of.clone()) {
             shared.notices.push_back(Notice::Conflict { path: of, copy: path.clone() });
         }
     }
 
     fn record_removed<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath) -> io::Result<StepOutcome> {
-        shared.guard.record(shared.clock.now, shared.index.user_files());
+        shared.scan.guard_mut().record(shared.clock.now, shared.index.user_files());
         shared.index.remove(path);
         shared.rules.touch(path, Editor::Peer);
         let after = self.take_latency(shared, path);
@@ -490,7 +490,7 @@ impl Installer {
         was: IndexEntry,
         successor: Option<ContentId>,
     ) {
-        shared.index.record_origin(&shared.history, path, &was);
+        shared.index.record_origin(shared.journal.history(), path, &was);
         self.move_to_store(shared, path, aside, was, successor);
     }
 
@@ -511,15 +511,15 @@ impl Installer {
         let stamp = was.stamp.expect("it was looked at");
         let is_local = shared.is_local_version(&was);
         let newer = successor.filter(|_| !is_local); // keep it as one file
-        match shared.store.keep(&shared.disk, &aside, content, newer, (stamp.size, stamp.mtime)) {
+        match shared.versions.store_mut().keep(&shared.disk, &aside, content, newer, (stamp.size, stamp.mtime)) {
             Ok(is_written) => {
                 if is_local {
                     shared.report_reverted(path, content);
                 }
                 if is_written && !mutant!("sync_no_look_after_exchange") {
-                    shared.late.suspects.insert(content);
+                    shared.versions.late_writes_mut().suspect([content]);
                 }
-                shared.has_to_forget = true;
+                shared.versions.review_forgotten();
                 self.available.push(Available::Stored(content));
             }
             Err(error) => {

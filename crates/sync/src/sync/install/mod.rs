@@ -2,15 +2,12 @@
 //!
 //! - `installer` executes a step without overwriting an unscanned local change.
 //! - `new_directory` and `move_directory` create or rename a whole directory in one step.
-//! - `mirror` and `mirror_state` make a directory only receive.
-//! - `reftable` keeps the references of a git repository in a conflict.
+//! - `mirror` makes a directory only receive.
 
 pub(super) mod installer;
 pub(super) mod mirror;
-pub(super) mod mirror_state;
 pub(super) mod move_directory;
 pub(super) mod new_directory;
-pub(super) mod reftable;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -19,9 +16,9 @@ use std::time::Duration;
 use super::Engine;
 use super::index::Stamp;
 use super::publish::attributes::keep_originals;
-use super::scan::guard::Verdict;
 use super::scan::scanner::Hashing;
 use super::shared::Shared;
+use super::state::guard::Verdict;
 use super::todo::INSTALL_RETRY_DELAY;
 use super::transfer::backlog;
 use crate::folder::{FileSystem, WHOLE, is_absent};
@@ -60,7 +57,7 @@ impl Plan {
 impl<F: FileSystem> Engine<F> {
     /// Executes the next steps that apply changes to the disk. Returns false if no step is ready.
     pub(super) fn install_some(&mut self) -> io::Result<bool> {
-        if std::mem::take(&mut self.shared.space.expects_events) && self.shared.disk.space()? < LOW_SPACE {
+        if self.shared.versions.space_mut().take_expects_events() && self.shared.disk.space()? < LOW_SPACE {
             self.shared.todo.pause_installs_until(self.shared.clock.now + EVENT_PAUSE);
         }
         // Finish scanning before replacing any file.
@@ -68,7 +65,7 @@ impl<F: FileSystem> Engine<F> {
             || !self.shared.todo.listings().is_empty()
             || self.shared.rules.has_news()
             || self.shared.rules.waits_for_first_peer()
-            || self.shared.must_revert_first()
+            || self.shared.role.must_revert_first()
             || self.shared.recovery.is_active() && !self.scanner.hashing.is_empty()
             || move_directory::is_waiting(&mut self.shared)
         {
@@ -115,9 +112,11 @@ impl<F: FileSystem> Engine<F> {
 
     /// Queues the paths that new events have changed, so that they are updated on the disk.
     pub(super) fn queue_tree_changes(&mut self) {
-        for path in self.shared.history.take_changed() {
+        for path in self.shared.journal.take_changed() {
             // Most local changes need no step.
-            let Shared { index, history, todo, guard, troubles, .. } = &self.shared;
+            let Shared { index, journal, todo, scan, troubles, .. } = &self.shared;
+            let history = journal.history();
+            let guard = scan.guard();
             let is_pending =
                 !self.plan.steps.is_empty() || todo.is_wanted(&path) || guard.is_held(&path) || troubles.has(&path);
             self.fetches.unavailable.remove(&path);
@@ -135,7 +134,7 @@ impl<F: FileSystem> Engine<F> {
             }
             self.installer.received_at.entry(path.clone()).or_insert(self.shared.clock.now);
             self.shared.todo.wake(&path);
-            if self.shared.guard.is_held(&path) {
+            if self.shared.scan.guard().is_held(&path) {
                 self.shared.judge_held_again();
             }
             self.plan.changed.insert(path.clone());
@@ -190,7 +189,7 @@ impl<F: FileSystem> Engine<F> {
                         "an ignored file or directory is in its place: move it away",
                     );
                 }
-                let is_hopeless = self.shared.guard.is_held(&path) || self.shared.troubles.is_backing_off(&path);
+                let is_hopeless = self.shared.scan.guard().is_held(&path) || self.shared.troubles.is_backing_off(&path);
                 if self.shared.todo.has_check(&path) || self.scanner.missing.contains(&path) || is_hopeless {
                     self.shared.todo.pause_installs_until(self.shared.clock.now + INSTALL_RETRY_DELAY); // retry after the path has been scanned again
                 } else {
@@ -236,7 +235,7 @@ impl<F: FileSystem> Engine<F> {
         self.backlog.request(&mut self.shared, &mut self.fetches)?;
         // A directory that cannot be listed is normally skipped. Still apply new permissions to it, because they may make it readable.
         let gets_permissions = |path: &RelPath| {
-            let node = self.shared.history.tree().at(path);
+            let node = self.shared.journal.tree().at(path);
             node.zip(self.shared.index.get(path)).is_some_and(|(node, known)| {
                 node.entry.is_directory() && known.on_disk.entry.is_directory() && node.entry != known.on_disk.entry
             }) && !self.shared.is_unmounted(path)
@@ -244,7 +243,7 @@ impl<F: FileSystem> Engine<F> {
         let is_free = |path: &RelPath| {
             !self.shared.todo.has_check(path)
                 && self.scanner.hashing.iter().all(|hashing| hashing.path() != path)
-                && !self.shared.guard.is_held(path)
+                && !self.shared.scan.guard().is_held(path)
                 && (!self.scanner.contains_unlisted(path) || gets_permissions(path))
                 && !self.scanner.is_below_unlisted(path)
                 && !self.shared.rules.is_paused(path)
@@ -274,8 +273,8 @@ impl<F: FileSystem> Engine<F> {
         }
         backlog::refuse_excess(&mut self.shared, &mut paths, |path| self.installer.staged.contains_key(path))?;
         self.backlog.defer(&mut self.shared, &self.fetches, &mut paths);
-        self.shared.log.sync(&self.shared.disk)?;
-        let mut steps = plan(self.shared.history.tree(), &self.shared.index, &paths);
+        self.shared.journal.flush(&self.shared.disk)?;
+        let mut steps = plan(self.shared.journal.tree(), &self.shared.index, &paths);
         let mut incomplete: Vec<_> = steps.extract_if(.., |step| must_skip(&mut self.shared, step)).collect();
         let touched = steps.iter().filter(|step| matches!(step, Step::Touch { .. })).flat_map(heads_of);
         self.shared.recall(Recall::Ancestors(&touched.copied().collect::<Vec<_>>()))?;
@@ -285,7 +284,7 @@ impl<F: FileSystem> Engine<F> {
             return Ok(true);
         }
         if self.shared.judge_removals(&steps) == Verdict::Hold {
-            incomplete.extend(steps.extract_if(.., |step| self.shared.guard.is_held(path_of(step))));
+            incomplete.extend(steps.extract_if(.., |step| self.shared.scan.guard().is_held(path_of(step))));
         }
         // `incomplete` holds the steps that were removed from the plan. The source path of each removed rename must be planned again.
         let moved = |step| if let Step::Move { from, .. } = step { Some(from) } else { None };
@@ -308,14 +307,14 @@ impl<F: FileSystem> Engine<F> {
     /// Recreates each directory whose local deletion still waits for the user's confirmation, if a peer has added a file to it.
     fn recreate_held_directories(&mut self) {
         let shared = &mut self.shared;
-        if shared.guard.held().is_empty() {
+        if shared.scan.guard().held().is_empty() {
             return;
         }
-        let is_new = |path: &&RelPath| shared.index.get(path).is_none() && shared.history.tree().at(path).is_some();
+        let is_new = |path: &&RelPath| shared.index.get(path).is_none() && shared.journal.tree().at(path).is_some();
         let new = shared.todo.wanted().iter().filter(is_new);
-        let held: BTreeSet<_> = new.flat_map(RelPath::ancestors).filter(|at| shared.guard.is_held(at)).collect();
+        let held: BTreeSet<_> = new.flat_map(RelPath::ancestors).filter(|at| shared.scan.guard().is_held(at)).collect();
         for directory in held {
-            shared.guard.release(&directory);
+            shared.scan.guard_mut().release(&directory);
             if matches!(shared.disk.find(&directory), Ok(None)) {
                 shared.fetch_again(directory);
             }
@@ -337,7 +336,8 @@ impl<F: FileSystem> Engine<F> {
     /// Returns the reason why `entry` cannot be written to `path` yet, or `None` if it can be written.
     fn install_blocker(&self, path: &RelPath, entry: &Entry, instead_of: Option<&Entry>) -> Option<StepOutcome> {
         if let Some(Entry::File { content, .. }) = instead_of
-            && (self.fetches.is_needed_elsewhere(&self.shared.history, path, *content) || self.restorer.needs(*content))
+            && (self.fetches.is_needed_elsewhere(self.shared.journal.history(), path, *content)
+                || self.restorer.needs(*content))
         {
             return Some(StepOutcome::Deferred); // another path must copy the old content first
         }
@@ -423,7 +423,7 @@ fn must_skip<F: FileSystem>(shared: &mut Shared<F>, step: &Step) -> bool {
         Step::Remove { was, .. } => was,
     };
     let is_directory = entry.is_directory();
-    shared.guard.is_held(path_of(step)) || paths_of(step).any(|path| shared.is_excluded(path, is_directory))
+    shared.scan.guard().is_held(path_of(step)) || paths_of(step).any(|path| shared.is_excluded(path, is_directory))
 }
 
 fn paths_of(step: &Step) -> impl Iterator<Item = &RelPath> {

@@ -14,7 +14,7 @@ use crate::sync::shared::Shared;
 
 /// Returns true while the events of a rename are still arriving.
 pub(in crate::sync) fn is_waiting<F: FileSystem>(shared: &mut Shared<F>) -> bool {
-    shared.todo.waits_for_moves(shared.clock.now, shared.index.len(), |from| shared.history.tree().at(from).is_some())
+    shared.todo.waits_for_moves(shared.clock.now, shared.index.len(), |from| shared.journal.tree().at(from).is_some())
 }
 
 /// Returns false if there was nothing to try. `hashing` has the files that are being read.
@@ -27,7 +27,7 @@ pub(super) fn move_all<F: FileSystem>(shared: &mut Shared<F>, hashing: &[&RelPat
             && !hashing.iter().any(|path| path.is_below(&from))
             && let Some(paths) = new_paths(shared, &from, &to)
         {
-            shared.log.sync(&shared.disk)?;
+            shared.journal.flush(&shared.disk)?;
             // The plan meets the cause of a failure again, and reports it.
             if rename(shared, &from, &to).is_some() {
                 reindex(shared, paths, waited);
@@ -61,8 +61,13 @@ fn is_undisturbed<F: FileSystem>(shared: &Shared<F>, from: &RelPath, to: &RelPat
         |path: &RelPath| [from, to].into_iter().any(|top| path == top || path.is_below(top) || top.is_below(path));
     let is_directory = |path: &RelPath| shared.index.get(path).is_some_and(|known| known.on_disk.entry.is_directory());
     let troubles = shared.troubles.iter().map(|(path, _)| path);
-    let mut pending =
-        shared.todo.checks().keys().chain(shared.guard.held()).chain(troubles).chain(shared.rules.in_force().sources());
+    let mut pending = shared
+        .todo
+        .checks()
+        .keys()
+        .chain(shared.scan.guard().held())
+        .chain(troubles)
+        .chain(shared.rules.in_force().sources());
     !shared.recovery.is_active()
         && !shared.rules.has_pause()
         && shared.rules.in_force().are_alike_below(from, to) // a program in the directory can still create an ignored file
@@ -74,7 +79,7 @@ fn is_undisturbed<F: FileSystem>(shared: &Shared<F>, from: &RelPath, to: &RelPat
 
 /// Returns the old and the new path of `from` and of each entry below it, if the tree has them all unchanged at their new paths.
 fn new_paths<F: FileSystem>(shared: &Shared<F>, from: &RelPath, to: &RelPath) -> Option<Vec<(RelPath, RelPath)>> {
-    let tree = shared.history.tree();
+    let tree = shared.journal.tree();
     let mut targets = [(to, tree.at(to).filter(|_| tree.at(from).is_none())?)].into_iter().chain(tree.below(to));
     let pair = |(old, known): (&RelPath, &IndexEntry)| {
         let rest = &old.as_bytes()[from.as_bytes().len()..];
@@ -128,9 +133,9 @@ fn reindex<F: FileSystem>(shared: &mut Shared<F>, paths: Vec<(RelPath, RelPath)>
         if known.content().is_none() {
             shared.notices.push_back(Notice::Received { path: old.clone(), bytes: None, after });
         }
-        shared.guard.on_return(&new);
+        shared.scan.guard_mut().on_return(&new);
         shared.pass_on_dormant(&new);
-        shared.index.record_move(&old, new.clone(), shared.history.tree().heads(&new));
+        shared.index.record_move(&old, new.clone(), shared.journal.tree().heads(&new));
         shared.rules.touch(&new, Editor::Peer);
         shared.todo.wake(&new);
         shared.notices.push_back(Notice::Received { path: new, bytes: Some(bytes), after });

@@ -7,8 +7,8 @@ use std::io;
 use super::installer::Installer;
 use crate::folder::{FileSystem, Kind};
 use crate::merge::{Entry, EventId, OnDisk, RelPath, Step};
+use crate::sync::flush::MAX_SINGLE_FLUSHES;
 use crate::sync::index::{IndexEntry, Stamp};
-use crate::sync::recovery::flush::MAX_SINGLE_FLUSHES;
 use crate::sync::shared::Shared;
 use crate::sync::transfer::fetch::Fetches;
 use netbelt_protocols::mutant;
@@ -33,7 +33,7 @@ pub(super) fn install_all<'a, F: FileSystem>(
     let trees = select(shared, steps, is_ready);
     let (mut built, mut done) = (Vec::new(), BTreeSet::new());
     for entries in trees {
-        let temp = shared.new_temp_tree();
+        let temp = shared.scratch.new_temp_tree();
         match build(&shared.disk, fetches, &temp, &entries) {
             Ok(indexed) => built.push((temp, indexed)),
             Err(_) => drop(remove_tree(&shared.disk, &temp)), // otherwise the next start removes it

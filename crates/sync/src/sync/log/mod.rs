@@ -12,7 +12,6 @@
 //! `compact` and `checkpoint` keep old events out of memory.
 
 pub(super) mod checkpoint;
-mod compact;
 pub(crate) mod erased;
 
 use std::io;

@@ -20,11 +20,11 @@ impl<F: FileSystem> Shared<F> {
         mut entry: Entry,
     ) -> Entry {
         let directory = || if entry.is_directory() { path.clone() } else { path.parent().unwrap_or_default() };
-        if self.modes.are_kept(&self.disk, device, directory) {
+        if self.scan.keeps_modes(&self.disk, device, directory) {
             return entry;
         }
         let indexed = from.into_iter().chain([path]).filter_map(|at| self.index.get(at).or(self.index.dormant(at)));
-        let logged = self.history.tree().at(path).map(|node| &node.entry);
+        let logged = self.journal.tree().at(path).map(|node| &node.entry);
         let versions = indexed.map(|known| &known.on_disk.entry).chain(logged);
         let versions = versions.filter(|other| other.is_directory() == entry.is_directory());
         // A temporary file with the default mode may have replaced a private file.
@@ -50,11 +50,16 @@ pub(in crate::sync) fn keep_originals<F: FileSystem>(shared: &Shared<F>, steps: 
         let is_older =
             time_of(ours).zip(time_of(entry)).is_some_and(|(ours, theirs)| ours < theirs && !is_near(ours, theirs));
         let is_chosen = has_default_mode(entry) && !has_default_mode(ours);
-        if !is_older && !is_chosen || heads.is_empty() || shared.history.tree().at(path)?.copy_of.is_some() {
+        if !is_older && !is_chosen || heads.is_empty() || shared.journal.tree().at(path)?.copy_of.is_some() {
             return None;
         }
-        let versions: Vec<Event> =
-            shared.history.seen_with(heads).iter().filter_map(|id| shared.history.get(id)).collect();
+        let versions: Vec<Event> = shared
+            .journal
+            .history()
+            .seen_with(heads)
+            .iter()
+            .filter_map(|id| shared.journal.history().get(id))
+            .collect();
         if !versions.iter().all(|event| event.change.entry.as_ref().is_some_and(|other| other.is_alike(ours))) {
             return None;
         }

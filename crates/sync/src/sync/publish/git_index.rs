@@ -9,11 +9,12 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use crate::folder::{FileSystem, Hasher, is_in_repository};
+use crate::folder::{FileSystem, Hasher};
 use crate::merge::{Change, ContentId, Entry, Event, EventId, History, Recall, RelPath, WallTime};
 use crate::sync::Engine;
 use crate::sync::log::read_all;
 use crate::sync::shared::Shared;
+use crate::sync::state::role::is_git_index;
 
 const NOTES: &str = "git";
 /// A larger file is not read into memory, and so each of its versions counts as a real change.
@@ -21,16 +22,11 @@ const MAX_BYTES: u64 = 256 << 20;
 /// The extensions that only make git faster.
 const CACHES: [&[u8]; 5] = [b"TREE", b"UNTR", b"FSMN", b"EOIE", b"IEOT"];
 
-/// Also covers the indexes of submodules and of further work trees.
-fn is_index(path: &RelPath) -> bool {
-    path.name() == b"index" && is_in_repository(path.as_bytes())
-}
-
 impl<F: FileSystem> Engine<F> {
     /// Adds the missing notes, such as those of an earlier release, and removes the outdated ones. Call this after a start, and daily.
     pub(crate) fn review_git_indexes(&mut self) {
         let shared = &mut self.shared;
-        if !shared.is_two_way() {
+        if !shared.role.is_two_way() {
             return;
         }
         let mut noted = BTreeSet::new();
@@ -42,25 +38,16 @@ impl<F: FileSystem> Engine<F> {
             }
         }
         let root = RelPath::root();
-        for (path, known) in shared.index.range(&root).filter(|(path, _)| is_index(path)) {
+        for (path, known) in shared.index.range(&root).filter(|(path, _)| is_git_index(path)) {
             if let Some(content) = known.content().filter(|content| !noted.contains(content)) {
                 shared.note_git_index(path, content);
             }
-            shared.changed_git_indexes.insert(path.clone());
+            shared.role.queue_git_index(path);
         }
     }
 }
 
 impl<F: FileSystem> Shared<F> {
-    pub(in crate::sync) const fn is_two_way(&self) -> bool {
-        self.mirror.is_none()
-    }
-
-    /// Call this for the paths of new events.
-    pub(in crate::sync) fn queue_git_indexes(&mut self, paths: &[RelPath]) {
-        self.changed_git_indexes.extend(paths.iter().filter(|path| is_index(path)).cloned());
-    }
-
     /// If `path` is an index of git with this content, notes the digest of its entries.
     pub(in crate::sync) fn note_git_index(&self, path: &RelPath, content: ContentId) {
         if let Some((_, digest)) = self.read_git_index(path).filter(|(found, _)| *found == content) {
@@ -69,7 +56,7 @@ impl<F: FileSystem> Shared<F> {
     }
 
     fn read_git_index(&self, path: &RelPath) -> Option<(ContentId, blake3::Hash)> {
-        if !is_index(path) || !self.is_two_way() {
+        if !is_git_index(path) || !self.role.is_two_way() {
             return None;
         }
         let file = self.disk.open(path).ok()?;
@@ -96,7 +83,7 @@ impl<F: FileSystem> Shared<F> {
             self.add_note(content, digest);
         }
         let known = known?;
-        let base = known.on_disk.base.iter().filter_map(|id| self.history.get(id));
+        let base = known.on_disk.base.iter().filter_map(|id| self.journal.history().get(id));
         base.filter(|event| content_of(event) == known.content()).filter_map(|event| date_of(&event)).max()
     }
 
@@ -105,17 +92,20 @@ impl<F: FileSystem> Shared<F> {
         if self.recovery.is_active() {
             return Ok(false);
         }
-        while let Some(path) = self.changed_git_indexes.pop_first() {
-            if !self.is_two_way() || self.rules.is_ignored(&path, false) {
+        while let Some(path) = self.role.next_git_index() {
+            if self.rules.is_ignored(&path, false) {
                 continue;
             }
             self.recall(Recall::Heads(std::slice::from_ref(&path)))?;
-            let tree = self.history.tree();
+            let tree = self.journal.tree();
             let heads = tree.heads(&path);
             let copies = tree.conflicts().filter(|(_, of)| **of == path);
             let mut places: Vec<_> = copies.map(|(copy, _)| (copy.clone(), tree.heads(copy))).collect();
             // A change wins against a deletion, so the index itself may have to go.
-            if places.is_empty() && heads.iter().any(|id| is_deletion(&self.history, id)) && tree.at(&path).is_some() {
+            if places.is_empty()
+                && heads.iter().any(|id| is_deletion(self.journal.history(), id))
+                && tree.at(&path).is_some()
+            {
                 places.push((path.clone(), heads.clone()));
             }
             if places.is_empty() {
@@ -123,10 +113,9 @@ impl<F: FileSystem> Shared<F> {
             }
             let involved: Vec<_> = places.iter().flat_map(|(_, events)| events).chain(&heads).copied().collect();
             self.recall(Recall::Ancestors(&involved))?;
-            let history = &self.history;
+            let history = self.journal.history();
             // A peer without a part in the conflict may be read-only.
-            if !involved.iter().filter_map(|id| history.get(id)).any(|event| event.author.device == self.author.device)
-            {
+            if !involved.iter().filter_map(|id| history.get(id)).any(|event| self.journal.is_from_this_device(&event)) {
                 continue;
             }
             places.retain(|(place, events)| {
@@ -138,7 +127,7 @@ impl<F: FileSystem> Shared<F> {
             });
             let changes: Vec<_> = places.into_iter().map(|(place, events)| Change::new(place, None, events)).collect();
             if !changes.is_empty() && self.publish_before_install(changes)?.is_ok() {
-                self.changed_git_indexes.insert(path); // a deletion may be left
+                self.role.queue_git_index(&path); // a deletion may be left
                 return Ok(true);
             }
         }

@@ -1,10 +1,9 @@
 //! Publishes local changes: appends them to the event log, flushes the log, and queues the events for the peers.
 //!
-//! `permissions`, `attributes`, `modes`, `git_index` and `rule_merge` resolve the conflicts that need no user.
+//! `permissions`, `attributes`, `git_index` and `rule_merge` resolve the conflicts that need no user.
 
 pub(super) mod attributes;
 pub(super) mod git_index;
-pub(super) mod modes;
 pub(super) mod permissions;
 pub(super) mod rule_merge;
 
@@ -57,12 +56,12 @@ fn flush_changes<F: FileSystem>(shared: &Shared<F>, found: &BTreeMap<RelPath, Lo
 
 fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange) -> Change {
     assert!(!path.is_private(), "{path} is not the user's");
-    let tree = shared.history.tree();
+    let tree = shared.journal.tree();
     let replaces = match shared.index.get(path).or(shared.index.dormant(path)) {
         // The index names the events on which the local file is based. Ignore any that are missing from the event log, which can happen if
         // the index was restored from a backup.
         Some(known) => {
-            let base = known.on_disk.base.iter().copied().filter(|id| shared.history.contains(id));
+            let base = known.on_disk.base.iter().copied().filter(|id| shared.journal.history().contains(id));
             // This edit also supersedes a peer's newer version, if that version has the same content as the local file before the edit.
             let is_alike = |node: &Node| found.entry.is_some() && node.entry.is_alike(&known.on_disk.entry);
             let alike = tree.at(path).filter(|node| is_alike(node)).map(|_| tree.heads(path));
@@ -83,7 +82,7 @@ fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange
 fn with_new_permissions<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange) -> Option<Entry> {
     let mut entry = found.entry.clone();
     let known = shared.index.get(path).map(|known| &known.on_disk.entry);
-    let node = shared.history.tree().at(path).filter(|node| known.is_some_and(|known| known.is_alike(&node.entry)));
+    let node = shared.journal.tree().at(path).filter(|node| known.is_some_and(|known| known.is_alike(&node.entry)));
     if let Some(Entry::File { mode, .. }) = &mut entry
         && let (Some(Entry::File { mode: old, .. }), Some(Entry::File { mode: new, .. })) =
             (known, node.map(|node| &node.entry))
@@ -106,9 +105,9 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
         flush_changes(shared, &found)?;
     }
     shared.recall(Recall::Heads(&found.keys().cloned().collect::<Vec<_>>()))?;
-    let before = shared.log.batches();
+    let before = shared.journal.batches();
     let changes = pair_renames(&found).into_iter().map(|(path, found)| change(shared, path, found)).collect();
-    let batches = match shared.write_events(changes)? {
+    let batches = match shared.journal.write(&shared.disk, shared.clock.wall, changes)? {
         Ok(batches) => batches,
         Err(error) => {
             found.into_keys().for_each(|path| shared.record_error(path, &error));
@@ -117,7 +116,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
         }
     };
     if !mutant!("sync_told_before_durable") {
-        shared.log.sync(&shared.disk)?;
+        shared.journal.flush(&shared.disk)?;
     }
     let mut found = found;
     for (number, batch) in (before..).zip(batches) {
@@ -157,8 +156,10 @@ fn index_batch<F: FileSystem>(
             contents.extend((is_new && *size > 0 && *size <= crate::folder::WHOLE).then_some(*content));
         }
         let before = shared.index.get(path).and_then(|known| known.stamp);
-        shared.departures += usize::from(before.zip(found.stamp).is_some_and(|(old, new)| old.inode != new.inode));
-        shared.guard.on_return(path); // a later deletion needs a new confirmation
+        if before.zip(found.stamp).is_some_and(|(old, new)| old.inode != new.inode) {
+            shared.scan.on_departures(1);
+        }
+        shared.scan.guard_mut().on_return(path); // a later deletion needs a new confirmation
         // The event can differ from the local file, because it may include permissions that a peer has changed. Schedule an update of the
         // file in that case.
         let on_disk = found.entry.unwrap_or_else(|| entry.clone());

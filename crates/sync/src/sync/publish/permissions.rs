@@ -13,7 +13,7 @@ use crate::sync::shared::Shared;
 /// `chmod` or the edit. Call this only after all later changes of these files have arrived. Otherwise, resolving a conflict could bring
 /// back a deleted file.
 pub(in crate::sync) fn combine<F: FileSystem>(shared: &Shared<F>) -> Vec<Change> {
-    let paths: BTreeSet<_> = shared.history.tree().conflicts().map(|(_, of)| of).collect();
+    let paths: BTreeSet<_> = shared.journal.tree().conflicts().map(|(_, of)| of).collect();
     paths
         .into_iter()
         .filter(|path| !shared.rules.is_ignored(path, false))
@@ -23,10 +23,11 @@ pub(in crate::sync) fn combine<F: FileSystem>(shared: &Shared<F>) -> Vec<Change>
 }
 
 fn combine_at<F: FileSystem>(shared: &Shared<F>, path: &RelPath) -> Option<[Change; 2]> {
-    let tree = shared.history.tree();
+    let tree = shared.journal.tree();
     let heads = tree.heads(path);
-    let [a, b] = heads.iter().map(|id| shared.history.get(id)).collect::<Option<Vec<_>>>()?.try_into().ok()?;
-    let is_own = |event: &Event| event.author.device == shared.author.device && event.change.path == *path;
+    let [a, b] =
+        heads.iter().map(|id| shared.journal.history().get(id)).collect::<Option<Vec<_>>>()?.try_into().ok()?;
+    let is_own = |event: &Event| shared.journal.is_from_this_device(event) && event.change.path == *path;
     if !is_own(&a) && !is_own(&b) {
         return None;
     }
@@ -57,7 +58,7 @@ fn with_permissions<F: FileSystem>(shared: &Shared<F>, edit: &Event, other: &Eve
     // that version. Return `None` if one of the saves resolved a conflict, because the losing versions must remain conflict copies.
     let mut replaced = edit.change.replaces.clone();
     loop {
-        let versions: Vec<_> = replaced.iter().filter_map(|id| shared.history.get(id)).collect();
+        let versions: Vec<_> = replaced.iter().filter_map(|id| shared.journal.history().get(id)).collect();
         let entries = || versions.iter().map(|version| version.change.entry.as_ref());
         let first = entries().next()??;
         if !entries().all(|entry| entry.is_some_and(|entry| entry.is_alike(first))) {

@@ -11,14 +11,17 @@ use crate::sync::transfer::read_small;
 /// Returns the changes that add the lines of each losing version to the winner, and delete the conflict copies. Skips a conflict unless
 /// this device made one of the edits. Call this only while the disk has all versions.
 pub(in crate::sync) fn merge<F: FileSystem>(shared: &mut Shared<F>) -> Vec<Change> {
-    let conflicts = shared.history.tree().conflicts().map(|(_, of)| of);
+    let conflicts = shared.journal.tree().conflicts().map(|(_, of)| of);
     let paths: BTreeSet<_> = conflicts.filter(|of| IgnoreRules::are_at(of)).cloned().collect();
     paths.iter().filter_map(|path| merge_at(shared, path)).flatten().collect()
 }
 
 fn merge_at<F: FileSystem>(shared: &mut Shared<F>, path: &RelPath) -> Option<Vec<Change>> {
-    let (tree, heads) = (shared.history.tree(), shared.history.tree().heads(path));
-    heads.iter().filter_map(|id| shared.history.get(id)).find(|event| event.author.device == shared.author.device)?;
+    let (tree, heads) = (shared.journal.tree(), shared.journal.tree().heads(path));
+    heads
+        .iter()
+        .filter_map(|id| shared.journal.history().get(id))
+        .find(|event| shared.journal.is_from_this_device(event))?;
     let is_open = |copy: &RelPath| tree.heads(copy).iter().all(|loser| heads.contains(loser));
     let copies: Vec<_> =
         tree.conflicts().filter(|(copy, of)| *of == path && is_open(copy)).map(|(copy, _)| copy).collect();
@@ -59,13 +62,13 @@ fn store<F: FileSystem>(shared: &mut Shared<F>, content: ContentId, text: &[u8],
     if shared.is_local(content, text.len() as u64)? {
         return Ok(());
     }
-    let temp = shared.new_temp();
+    let temp = shared.scratch.new_temp();
     let file = shared.disk.create(&temp)?;
     let mut write = || {
         shared.disk.write_at(&file, text, 0)?;
         shared.disk.set_attributes(&file, 0o600, mtime)?;
         shared.disk.sync(&file)?;
-        shared.store.keep(&shared.disk, &temp, content, None, (text.len() as u64, mtime)).map(drop)
+        shared.versions.store_mut().keep(&shared.disk, &temp, content, None, (text.len() as u64, mtime)).map(drop)
     };
     write().inspect_err(|_| drop(shared.disk.remove_file(&temp)))
 }

@@ -1,12 +1,7 @@
 //! Recovers from a crash, after which the files, the index and the event log may disagree.
 //!
-//! `state` and `leftovers` distinguish local changes from unfinished installs. `flush` limits what a power failure can undo, and
-//! `coverage` spares it the files that are durable already.
-
-pub(super) mod coverage;
-pub(super) mod flush;
-pub(super) mod leftovers;
-pub(super) mod state;
+//! [`super::leftovers`] distinguishes local changes from unfinished installs, and [`super::flush`] limits what a power
+//! failure can undo.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -14,6 +9,7 @@ use std::io;
 use super::Notice;
 use super::index::IndexEntry;
 use super::install::{move_directory, new_directory};
+use super::leftovers;
 use super::shared::Shared;
 use crate::folder::{FileSystem, Kind, Stat, WHOLE, is_absent};
 use crate::merge::{Change, Disk, Entry, Event, OnDisk, Recall, RelPath};
@@ -28,10 +24,14 @@ fn rescue<F: FileSystem>(shared: &mut Shared<F>, aside: &RelPath) -> io::Result<
     shared.recall(Recall::All)?;
     let Stat { size, mtime, .. } = shared.disk.stat(aside)?;
     if let Some(manifest) = shared.read_manifest(aside, size)?
-        && shared.history.has_content(manifest.content())
+        && shared.journal.history().has_content(manifest.content())
     {
-        shared.store.put_manifest(&shared.disk, &manifest)?;
-        return shared.store.keep(&shared.disk, aside, manifest.content(), None, (size, mtime)).map(drop);
+        shared.versions.store().put_manifest(&shared.disk, &manifest)?;
+        return shared
+            .versions
+            .store_mut()
+            .keep(&shared.disk, aside, manifest.content(), None, (size, mtime))
+            .map(drop);
     }
     if shared.recovery.lost_power() && leftovers::has_only_zeros(shared, aside, size) {
         return shared.disk.remove_file(aside);
@@ -56,7 +56,7 @@ pub(super) fn sweep_temps<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<(
     for (name, stat) in shared.disk.list(&directory)? {
         let text = std::str::from_utf8(&name).unwrap_or_default();
         let is_needed = |content| {
-            shared.history.tree().iter().any(|(path, node)| {
+            shared.journal.tree().iter().any(|(path, node)| {
                 matches!(node.entry, Entry::File { content: other, .. } if other == content)
                     && shared.index.get(path).is_none_or(|known| !known.on_disk.entry.is_alike(&node.entry))
             })
@@ -76,7 +76,8 @@ pub(super) fn sweep_temps<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<(
 }
 
 /// Returns true if the engine was killed while its index was complete. The recovery then needs no old events.
-pub(super) fn was_at_rest<F: FileSystem>(Shared { recovery, index, history, .. }: &Shared<F>) -> bool {
+pub(super) fn was_at_rest<F: FileSystem>(Shared { recovery, index, journal, .. }: &Shared<F>) -> bool {
+    let history = journal.history();
     !recovery.lost_power()
         && !recovery.is_copy()
         && index.unfinished().is_empty()
@@ -86,7 +87,7 @@ pub(super) fn was_at_rest<F: FileSystem>(Shared { recovery, index, history, .. }
 /// Updates the index with the changes that the engine made, but did not record, before it crashed.
 pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
     if shared.recovery.lost_power() && !mutant!("sync_doubts_flushed_files") {
-        shared.recovery.limit_doubts(shared.index.doubtful_paths(&shared.history));
+        shared.recovery.limit_doubts(shared.index.doubtful_paths(shared.journal.history()));
     }
     replay_own_events(shared);
     move_directory::finish_interrupted(shared);
@@ -115,7 +116,7 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
             // Before the crash, the engine moved the indexed file away from this path. A file that appears here later is therefore not an
             // edit of the indexed file.
             shared.index.mark_unknown(path);
-            shared.index.record_origin(&shared.history, path, &known);
+            shared.index.record_origin(shared.journal.history(), path, &known);
             shared.todo.want(path.clone());
             // Check each path individually, because a directory scan misses deletions if the directory is not in the index.
             shared.with_all_below(path).into_iter().for_each(|below| shared.recheck(below));
@@ -153,11 +154,15 @@ fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
         .index
         .indexed_events
         .map_or(usize::MAX, |indexed_events| usize::try_from(indexed_events).unwrap_or(usize::MAX));
-    let own: Vec<_> =
-        shared.history.events_from(indexed_events).filter(|event| event.author == shared.author).collect();
+    let own: Vec<_> = shared
+        .journal
+        .history()
+        .events_from(indexed_events)
+        .filter(|event| event.author == shared.journal.author())
+        .collect();
     for Event { id, change: Change { path, entry, .. }, .. } in own {
         if !entry.as_ref().is_some_and(Entry::is_directory) {
-            shared.index.remove_tree(&path, &shared.history);
+            shared.index.remove_tree(&path, shared.journal.history());
         }
         shared.todo.want(path.clone());
         let Some(entry) = entry else { continue }; // a deletion has no entry, so there is nothing to add to the index
@@ -171,22 +176,23 @@ fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
 /// large file also counts as saved if the only missing chunks are those that it shares with a newer version.
 fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexEntry) -> io::Result<bool> {
     let Entry::File { content, size, .. } = known.on_disk.entry else { return Ok(true) };
-    let is_whole = shared.store.has_content(&shared.disk, content)?;
+    let is_whole = shared.versions.store().has_content(&shared.disk, content)?;
     if is_whole || size <= WHOLE {
         return Ok(is_whole);
     }
-    let Some(manifest) = shared.store.manifest(&shared.disk, content)? else { return Ok(true) };
-    let (mut newer_chunks, seen) = (BTreeSet::new(), shared.history.seen_with(&known.on_disk.base));
-    for event in shared.history.events_of(path) {
+    let Some(manifest) = shared.versions.store().manifest(&shared.disk, content)? else { return Ok(true) };
+    let (mut newer_chunks, seen) = (BTreeSet::new(), shared.journal.history().seen_with(&known.on_disk.base));
+    for event in shared.journal.history().events_of(path) {
         let Some(Entry::File { content: newer, size, .. }) = event.change.entry else { continue };
         if newer != content && size > WHOLE && !seen.contains(&event.id) {
             // A version whose chunk list is not stored locally was never on this disk. Such a version cannot have replaced the file.
-            let newer = shared.store.manifest(&shared.disk, newer)?;
+            let newer = shared.versions.store().manifest(&shared.disk, newer)?;
             newer_chunks.extend(newer.into_iter().flat_map(|newer| newer.chunks).map(|(chunk, _)| chunk));
         }
     }
     let mut unshared_chunks = manifest.chunks.iter().filter(|(chunk, _)| !newer_chunks.contains(chunk));
-    unshared_chunks.try_fold(true, |is_kept, (chunk, _)| Ok(is_kept && shared.store.has_chunk(&shared.disk, *chunk)?))
+    unshared_chunks
+        .try_fold(true, |is_kept, (chunk, _)| Ok(is_kept && shared.versions.store().has_chunk(&shared.disk, *chunk)?))
 }
 
 /// Returns true if the engine renamed the file at `path` before a crash. `known` is the file's index entry. Looks for the file at the paths
@@ -212,7 +218,7 @@ fn is_moved<F: FileSystem>(
     }
     unfinished.iter().filter(|other| *other != path).any(|other| {
         // Only the user moves a file to a path that needs another content.
-        let is_target = shared.history.tree().at(other).is_some_and(|node| node.entry.content() == Some(*content));
+        let is_target = shared.journal.tree().at(other).is_some_and(|node| node.entry.content() == Some(*content));
         let (true, Ok(Some(found))) = (is_target, shared.disk.find(other)) else { return false };
         found.inode == stamp.inode
             || (found.kind, found.size) == (Kind::File, *size)

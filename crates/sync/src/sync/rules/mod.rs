@@ -7,12 +7,7 @@
 //! - A directory is *paused* while its rules are unreadable, or are in the log but not on the disk yet. Only the files with rules are
 //!   synchronised there.
 //!
-//! `ignoring` keeps ignored files out of the log. `withholding`, `disclosure` and `mirror_rules` keep their contents away from peers.
-
-pub(super) mod disclosure;
-mod ignoring;
-pub(super) mod mirror_rules;
-pub(super) mod withholding;
+//! [`super::ignoring`] applies the rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -121,17 +121,20 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns true if the next start would examine an old version, because a program may have written to it.
     pub(crate) fn may_have_late_writes(&self) -> bool {
-        let Shared { store, disk, history, .. } = &self.shared;
-        !store.with_other_times(disk, &history.version_times()).is_ok_and(|written| written.is_empty())
+        let Shared { versions, disk, journal, .. } = &self.shared;
+        !versions
+            .store()
+            .with_other_times(disk, &journal.history().version_times())
+            .is_ok_and(|written| written.is_empty())
     }
 
     /// Returns the fingerprint of the index, if the next start would have nothing to do on a disk that matches it.
     pub(crate) fn fingerprint(&self) -> Option<Fingerprint> {
-        let Shared { index, history, rules, .. } = &self.shared;
+        let Shared { index, journal, rules, .. } = &self.shared;
         if !self.has_reached(Goal::Finished) || index.has_transient_inodes() {
             return None;
         }
-        let (mut all, tree, root) = (Fingerprint::default(), history.tree(), RelPath::root());
+        let (mut all, tree, root) = (Fingerprint::default(), journal.tree(), RelPath::root());
         for (path, known) in index.range(&root) {
             let stamp = known.stamp.filter(|stamp| (stamp.is_directory || !known.is_racy) && !known.is_held)?;
             all.add_stamp(path, index.matches(tree, path).then_some(stamp)?);

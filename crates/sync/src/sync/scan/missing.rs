@@ -11,8 +11,8 @@ use super::renames::detect_rename;
 use super::scanner::{Hashing, Scanner, missing_sync_dir_error};
 use crate::folder::{FileSystem, is_absent};
 use crate::merge::RelPath;
-use crate::sync::install::reftable;
-use crate::sync::recovery::leftovers::may_be_lost;
+use crate::sync::leftovers::may_be_lost;
+use crate::sync::reftable;
 use crate::sync::shared::Shared;
 use crate::sync::todo::{Check, DEBOUNCE};
 
@@ -36,7 +36,7 @@ impl<F: FileSystem> Scanner<F> {
         if !check.is_second && shared.disk.stat(path).is_ok() {
             shared.todo.list_all(path.parent());
         }
-        let tree = shared.history.tree();
+        let tree = shared.journal.tree();
         let Some(known) = shared.index.get(path) else {
             // The path is missing and not in the index, so it was never published. Drop the queued creations at and below it.
             shared.todo.withdraw_entries(shared.clock.now, path);

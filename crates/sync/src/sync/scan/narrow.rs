@@ -35,7 +35,7 @@ impl Narrow {
         stat.kind != Kind::Directory
             && !is_in_repository(path.as_bytes()) // `git gc` moves unsent objects into a new pack
             && old_path.is_none_or(|old| shared.index.get(&old).is_none())
-            && stat.ctime >= shared.old_files.began
+            && stat.ctime >= shared.scan.old_files().began()
             && !self.pending.contains(&stat.inode)
             && shared.index.with_inode(stat.inode).all(|known| known == path)
     }

@@ -8,14 +8,13 @@
 //!
 //! Changed and renamed files never wait. A directory that was moved here whole, or that is older than the start, is not being filled.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::fillings::{FILLING, Filling, Wait, age};
 use crate::folder::{FileSystem, Kind, Stat};
 use crate::merge::RelPath;
 use crate::sync::index::Stamp;
 use crate::sync::shared::Shared;
+use crate::sync::state::delayed_files::{Wait, age};
 use netbelt_protocols::mutant;
 use netbelt_protocols::protocol::Time;
 
@@ -25,37 +24,29 @@ const BESIDE_IGNORED: Wait = Wait { quiet: Duration::from_millis(200), limit: Du
 impl<F: FileSystem> Shared<F> {
     /// Notes an entry that the scan has met. `is_excluded` is the result of [`Self::is_excluded`].
     pub(super) fn note_entry(&mut self, path: &RelPath, stat: &Stat, is_excluded: bool) {
-        let (new, clock, is_directory) = (&mut self.new_files, self.clock, stat.kind == Kind::Directory);
+        let delayed = self.scan.delayed_files_mut();
+        let clock = self.clock;
+        let is_directory = stat.kind == Kind::Directory;
         let is_ignored = is_excluded && self.rules.is_ignored(path, is_directory);
-        if is_ignored && !is_directory {
-            new.with_ignored.extend(path.parent());
+        if is_ignored
+            && !is_directory
+            && let Some(parent) = path.parent()
+        {
+            delayed.on_ignored_file(parent);
         }
         let is_replaced = |known: Stamp| is_directory && known.inode != stat.inode;
-        if !new.is_since_start(clock, stat.ctime)
+        if !delayed.is_since_start(clock, stat.ctime)
             || self.index.get(path).is_some_and(|known| !known.stamp.is_some_and(is_replaced))
         {
             return;
         }
-        let quiet_at = clock.now + FILLING.quiet;
-        if let Some(filling) = new.filling_of(path) {
-            if filling.includes(stat.ctime) && filling.entries.insert(path.clone()) {
-                filling.quiet_at = quiet_at;
-            }
-        } else if is_directory && !is_ignored && !path.is_root() && !mutant!("sync_copy_sent_before_its_rules") {
-            // A new entry sets both times of its directory. A move, and the last step of `cp -a`, leave an older mtime.
-            let is_complete = age(clock, stat.mtime) > age(clock, stat.ctime) + FILLING.quiet;
-            let complete_at = is_complete.then_some(stat.ctime);
-            let filling = Filling {
-                complete_at,
-                began: clock.now,
-                quiet_at,
-                entries: BTreeSet::from([path.clone()]),
-                listed_with: 0,
-            };
-            new.end_fillings(&mut self.todo, clock.now, |top, _| top.is_below(path));
-            new.fillings.insert(path.clone(), filling);
+        if delayed.add_to_growing(clock.now, path, stat.ctime) {
+            return;
+        }
+        if is_directory && !is_ignored && !path.is_root() && !mutant!("sync_copy_sent_before_its_rules") {
+            delayed.watch_growth(&mut self.todo, clock, path, stat);
         } else if !is_excluded && !is_directory {
-            new.met.entry(path.clone()).or_insert(clock.now);
+            delayed.meet(path, clock.now);
         }
     }
 
@@ -64,16 +55,15 @@ impl<F: FileSystem> Shared<F> {
         if self.index.get(path).is_some() {
             return None;
         }
-        let (clock, age) = (self.clock, age(self.clock, stamp.ctime));
-        let is_since_start = self.new_files.is_since_start(clock, stamp.ctime);
-        let filling = self.new_files.filling_of(path).filter(|it| is_since_start && it.includes(stamp.ctime));
-        let filled = filling.map(|filling| filling.limit());
+        let clock = self.clock;
+        let age = age(clock, stamp.ctime);
+        let filled = self.scan.delayed_files_mut().growth_limit(clock, path, stamp.ctime);
         if filled.is_none() && age >= TEMPORARY_NAME.quiet || self.rules.in_force().leads_to_rules(path) {
             return None;
         }
         filled.or_else(|| {
             let wait = self.wait_for_rename(path).filter(|_| !mutant!("sync_temporary_file_sent"))?;
-            let met = *self.new_files.met.entry(path.clone()).or_insert(clock.now);
+            let met = self.scan.delayed_files_mut().meet(path, clock.now);
             Some((clock.now + wait.quiet.saturating_sub(age)).min(met + wait.limit))
         })
     }
@@ -82,7 +72,7 @@ impl<F: FileSystem> Shared<F> {
         if looks_temporary(path.name()) {
             return Some(TEMPORARY_NAME);
         }
-        let parent = path.parent().filter(|parent| self.new_files.with_ignored.contains(parent))?;
+        let parent = path.parent().filter(|parent| self.scan.delayed_files().has_ignored_file(parent))?;
         let is_ignored_file = |path: RelPath| {
             self.rules.is_ignored(&path, false) && self.disk.stat(&path).is_ok_and(|stat| stat.kind == Kind::File)
         };
@@ -90,20 +80,9 @@ impl<F: FileSystem> Shared<F> {
         Some(if extends_one { TEMPORARY_NAME } else { BESIDE_IGNORED })
     }
 
-    /// Lets the scan read the files of the directories that are complete. Without a watcher, only another listing shows that.
+    /// Lets the scan read the files of the directories that are complete.
     pub(in crate::sync) fn release_new_files(&mut self, is_watched: bool) {
-        let Self { new_files, todo, disk, clock, .. } = self;
-        new_files.met.retain(|path, _| todo.has_check(path));
-        for (top, filling) in &mut new_files.fillings {
-            if clock.now >= filling.quiet_at && !is_watched && filling.listed_with < filling.entries.len() {
-                filling.listed_with = filling.entries.len();
-                todo.list(top.clone());
-            }
-            if clock.now >= filling.quiet_at && filling.has_news(top, disk, todo, *clock) {
-                filling.quiet_at = clock.now + FILLING.quiet;
-            }
-        }
-        new_files.end_fillings(todo, clock.now, |_, filling| clock.now >= filling.end());
+        self.scan.delayed_files_mut().release(&self.disk, &mut self.todo, self.clock, is_watched);
     }
 }
 

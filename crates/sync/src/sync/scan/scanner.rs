@@ -19,9 +19,10 @@ use crate::merge::{ContentId, Entry, OnDisk, PRIVATE, RelPath};
 use crate::sync::Notice;
 use crate::sync::clock::TIMESTAMP_GRANULARITY;
 use crate::sync::index::{IndexEntry, Stamp};
-use crate::sync::recovery::leftovers::{has_leftover_attributes, leftover, may_be_lost};
+use crate::sync::leftovers::{has_leftover_attributes, leftover, may_be_lost};
 use crate::sync::rules::Editor;
 use crate::sync::shared::Shared;
+use crate::sync::state::scratch::Scratch;
 use crate::sync::todo::{BUSY_DELAY, Check, DEBOUNCE, LocalChange, Writer};
 use netbelt_protocols::protocol::Time;
 
@@ -338,12 +339,12 @@ impl<F: FileSystem> Scanner<F> {
             shared.todo.list(parent);
             return Ok(());
         }
-        if shared.guard.release(path) {
+        if shared.scan.guard_mut().release(path) {
             shared.todo.want(path.clone()); // a peer may have deleted the path, so check it again
         }
-        if shared.index.get(path).is_some_and(|known| known.is_held) && shared.history.tree().at(path).is_some() {
+        if shared.index.get(path).is_some_and(|known| known.is_held) && shared.journal.tree().at(path).is_some() {
             shared.index.set_held(path, false); // the file has reappeared
-            shared.guard.on_return(path);
+            shared.scan.guard_mut().on_return(path);
         }
         if !is_directory {
             self.unlisted.remove(path);
@@ -394,7 +395,7 @@ impl<F: FileSystem> Scanner<F> {
 
     fn check_file(&mut self, shared: &mut Shared<F>, path: &RelPath, stat: &Stat, check: Check) -> io::Result<()> {
         let (now, wall, stamp) = (shared.clock.now, shared.clock.wall, Stamp::of(stat));
-        shared.old_files.note(&shared.index, path, stat);
+        shared.scan.old_files_mut().note(&shared.index, path, stat);
         let check = Check { seen: Some((stamp.inode, stamp.mtime)), ..check };
         // A listing can meet a file again that is not indexed yet. Without a report of a write, there is no writer to wait for.
         let is_read = shared.todo.unpublished().get(path).is_some_and(|found| found.stamp == Some(stamp))
@@ -446,7 +447,7 @@ impl<F: FileSystem> Scanner<F> {
         let Some(file) = open(shared, path, check) else { return Ok(()) };
         let old = match shared.index.get(path).map(|known| &known.on_disk.entry) {
             Some(Entry::File { content, .. }) if stamp.size > MAX_ONE_STEP_SIZE => {
-                shared.store.manifest(&shared.disk, *content)?
+                shared.versions.store().manifest(&shared.disk, *content)?
             }
             _ => None,
         };
@@ -457,7 +458,7 @@ impl<F: FileSystem> Scanner<F> {
             return Ok(());
         }
         loop {
-            match hashing.hasher.work(&shared.disk, &file, &mut shared.buffer) {
+            match shared.scratch.hash_some(&mut hashing.hasher, &shared.disk, &file) {
                 Ok(true) => {}
                 Ok(false) => break,
                 Err(error) => {
@@ -478,7 +479,7 @@ impl<F: FileSystem> Scanner<F> {
         }
         let entry = shared.with_known_mode(path, from.as_ref(), stamp.device, entry);
         let is_racy = shared.clock.wall.0.saturating_sub(stamp.ctime.0) < TIMESTAMP_GRANULARITY.as_nanos() as i64;
-        let tree = shared.history.tree();
+        let tree = shared.journal.tree();
         let wanted = tree.at(path).map(|node| &node.entry);
         let known = shared.index.get(path).cloned();
         if let Some(known) = &known
@@ -522,7 +523,7 @@ impl<F: FileSystem> Scanner<F> {
             return;
         }
         if shared.recovery.take_unreadable(path)
-            && let Some(event) = shared.history.find(path, &entry)
+            && let Some(event) = shared.journal.history().find(path, &entry)
         {
             let on_disk = OnDisk { entry, base: vec![event] };
             self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
@@ -537,7 +538,7 @@ impl<F: FileSystem> Scanner<F> {
             let (lost, deleted): (BTreeSet<_>, _) = shared.with_all_below(path).into_iter().skip(1).partition(is_lost);
             lost.into_iter().for_each(|below| shared.fetch_again(below));
             if !shared.delete(deleted) {
-                shared.guard.hold([path.clone()]);
+                shared.scan.guard_mut().hold([path.clone()]);
                 return;
             }
         }
@@ -581,7 +582,7 @@ impl<F: FileSystem> Scanner<F> {
             self.check_later(shared, path, pause, Check { tries: check.tries + 1, ..check });
             return Ok(());
         };
-        if now != Some(stamp) && !shared.scans_once {
+        if now != Some(stamp) && !shared.scan.scans_once() {
             shared.touch(path.clone());
         }
         let content = manifest.content();
@@ -589,18 +590,18 @@ impl<F: FileSystem> Scanner<F> {
             shared.todo.note_write(stamp.ctime.min(shared.clock.wall)); // the write may have kept the size and the date
         }
         if is_same && stamp.size <= WHOLE && !shared.peers.is_empty() {
-            shared.todo.put_fresh(content, &shared.buffer[..stamp.size as usize]);
+            shared.todo.put_fresh(content, shared.scratch.last_file(stamp.size));
         }
         let entry = Entry::File { content, size: stamp.size, mode: stamp.mode, mtime: stamp.mtime };
         // Store the file's list of chunks, because peers need it to download the file.
-        if let Err(error) = shared.store.put_manifest(&shared.disk, &manifest) {
+        if let Err(error) = shared.versions.store().put_manifest(&shared.disk, &manifest) {
             shared.record_error(path, &error);
             return Ok(());
         }
         match old_file(shared, &path, &entry, &stamp) {
             Some(from) => self.record_rename(shared, &path, entry, stamp, from),
             None => {
-                shared.old_files.weigh(&stamp, shared.index.get(&path).is_none());
+                shared.scan.old_files_mut().weigh(&stamp, shared.index.get(&path).is_none());
                 self.classify(shared, &path, entry, stamp, None);
             }
         }
@@ -611,8 +612,8 @@ impl<F: FileSystem> Scanner<F> {
     pub(in crate::sync) fn hash_some(&mut self, shared: &mut Shared<F>) -> io::Result<bool> {
         let Some(mut hashing) = self.hashing.pop_front() else { return Ok(false) };
         let Some(file) = hashing.file.take().or_else(|| self.reopen(shared, &hashing)) else { return Ok(true) };
-        for _ in 0..BYTES_PER_STEP / shared.buffer.len() {
-            match hashing.hasher.work(&shared.disk, &file, &mut shared.buffer) {
+        for _ in 0..BYTES_PER_STEP / Scratch::BYTES_PER_READ {
+            match shared.scratch.hash_some(&mut hashing.hasher, &shared.disk, &file) {
                 Ok(true) => {}
                 Ok(false) => {
                     self.finish_hashing(shared, hashing, file)?;

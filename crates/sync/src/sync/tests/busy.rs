@@ -10,7 +10,7 @@ use crate::folder::testing::random;
 use crate::folder::{FileSystem, copied};
 use crate::merge::EventId;
 use crate::sim::net::{Net, id, path};
-use crate::sync::in_step::agreement::Mark;
+use crate::sync::connection::agreement::Mark;
 use crate::sync::{Copies, EarlierChanges, Notice, Packet};
 
 const TICK: Duration = Duration::from_millis(100);

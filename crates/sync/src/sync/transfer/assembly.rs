@@ -6,9 +6,9 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::patch::Guesses;
 use crate::folder::{FileSystem, Manifest};
 use crate::merge::{ChunkId, ContentId, DeviceId, Entry, RelPath};
+use crate::sync::connection::patch::Guesses;
 use crate::sync::index::Stamp;
 use crate::sync::shared::Shared;
 
@@ -83,7 +83,7 @@ impl<F: FileSystem> Assembly<F> {
             unsynced: 0,
             flush_started_at: 0,
         };
-        if let Some(manifest) = shared.store.manifest(&shared.disk, content)? {
+        if let Some(manifest) = shared.versions.store().manifest(&shared.disk, content)? {
             assembly.set_manifest(manifest);
         }
         Ok(assembly)
@@ -103,7 +103,7 @@ impl<F: FileSystem> Assembly<F> {
         let old = old.and_then(|(path, known)| Some((path, known.stamp?, known.is_racy)));
         if self.basis_ranges.is_empty()
             && let Some((_, old)) = &self.basis
-            && let Some(manifest) = shared.store.manifest(&shared.disk, *old)?
+            && let Some(manifest) = shared.versions.store().manifest(&shared.disk, *old)?
         {
             self.basis_ranges = manifest.ranges().collect();
         }
@@ -133,8 +133,13 @@ impl<F: FileSystem> Assembly<F> {
                 }
                 self.shifts.insert(range.start, place.start.wrapping_sub(range.start));
                 copied.push((chunk, range));
-            } else if let Some(bytes) =
-                shared.store.read_chunk(&shared.disk, chunk).ok().flatten().filter(|bytes| bytes.len() as u64 == len)
+            } else if let Some(bytes) = shared
+                .versions
+                .store()
+                .read_chunk(&shared.disk, chunk)
+                .ok()
+                .flatten()
+                .filter(|bytes| bytes.len() as u64 == len)
             {
                 shared.disk.write_at(&self.file, &bytes, range.start)?;
             } else {

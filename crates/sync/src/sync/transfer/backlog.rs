@@ -8,7 +8,7 @@ use super::fetch::Fetches;
 use crate::folder::{FileSystem, WHOLE};
 use crate::merge::{Entry, RelPath};
 use crate::sync::shared::Shared;
-use crate::sync::versions::space::in_blocks;
+use crate::sync::state::space::in_blocks;
 
 /// Number of open requests. Tests have few files.
 const WINDOW: usize = if cfg!(test) { 4 } else { 3000 };
@@ -93,7 +93,7 @@ pub(in crate::sync) fn refuse_excess<F: FileSystem>(
 
 /// Rules are never deferred, because other paths wait for them.
 fn new_entry<'a, F: FileSystem>(shared: &'a Shared<F>, path: &RelPath) -> Option<&'a Entry> {
-    let (entry, rules) = (&shared.history.tree().at(path)?.entry, &shared.rules);
+    let (entry, rules) = (&shared.journal.tree().at(path)?.entry, &shared.rules);
     let is_plain = !rules.is_ignored(path, entry.is_directory())
         && !rules.is_paused(path)
         && !rules.in_force().leads_to_rules(path);

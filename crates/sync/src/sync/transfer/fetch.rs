@@ -11,11 +11,12 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::assembly::{Assembly, id_of, partial_path};
-use super::patch::{self, Guesses};
-use super::peer::Peer;
 use super::successors::successors;
 use crate::folder::{Difference, FileSystem, Manifest, WHOLE, is_full};
 use crate::merge::{ChunkId, ContentId, DeviceId, Entry, History, RelPath};
+use crate::sync::connection::patch;
+use crate::sync::connection::patch::Guesses;
+use crate::sync::connection::peer::Peer;
 use crate::sync::index::{IndexEntry, Stamp};
 use crate::sync::shared::Shared;
 use crate::sync::{Message, Notice};
@@ -137,7 +138,7 @@ impl<F: FileSystem> Fetches<F> {
     /// that changes faster than it downloads would never complete.
     fn abandon_outdated(&mut self, shared: &Shared<F>, content: ContentId, temp: &RelPath) -> io::Result<()> {
         let newer = self.waiting.get(&content).into_iter().flatten().find_map(|path| {
-            let node = shared.history.tree().at(path)?;
+            let node = shared.journal.tree().at(path)?;
             let Entry::File { content, size, .. } = node.entry else { return None };
             (size > WHOLE && shared.lacks_content(path, content)).then_some(content)
         });
@@ -240,7 +241,7 @@ impl<F: FileSystem> Fetches<F> {
         difference: &Difference,
     ) -> io::Result<Result<(), &'static str>> {
         let like = match like {
-            Some(like) => shared.store.manifest(&shared.disk, like)?,
+            Some(like) => shared.versions.store().manifest(&shared.disk, like)?,
             None => Some(Manifest::default()),
         };
         let Some(manifest) = like.and_then(|like| like.patched(difference)) else {
@@ -422,7 +423,7 @@ impl<F: FileSystem> Fetches<F> {
             && assembly.missing_bytes() + self.promised_bytes() + shared.headroom() > shared.disk.space()?
         {
             let (paths, bytes) = (self.waiting.get(&content).into_iter().flatten(), assembly.space());
-            shared.space.downloads.extend(paths.map(|path| (path.clone(), bytes)));
+            shared.versions.space_mut().on_download_refused(paths, bytes);
             return Err(io::ErrorKind::StorageFull.into());
         }
         let mut has_asked = false;
@@ -495,7 +496,9 @@ impl<F: FileSystem> Fetches<F> {
             self.large.iter().map(|(content, assembly)| Reverse((assembly.size, *content))).collect();
         while let Some(Reverse((_, content))) = contents.pop() {
             let mut assembly = self.large.remove(&content).expect("it is there");
-            if !self.is_needed_elsewhere(&shared.history, &RelPath::root(), content) && !sought.contains(&content) {
+            if !self.is_needed_elsewhere(shared.journal.history(), &RelPath::root(), content)
+                && !sought.contains(&content)
+            {
                 self.abandon_outdated(shared, content, &assembly.temp)?;
                 // Otherwise it would be requested as a small file, and the refusal be taken for the answer to a chunk.
                 self.waiting.remove(&content);
@@ -506,7 +509,7 @@ impl<F: FileSystem> Fetches<F> {
                     assembly.manifest.as_ref().filter(|_| assembly.unchecked.is_empty() && assembly.wanted.is_empty());
                 if let Some(manifest) = complete {
                     shared.disk.sync(&assembly.file)?;
-                    shared.store.put_manifest(&shared.disk, manifest)?; // store the chunk list only after the download has proved it correct
+                    shared.versions.store().put_manifest(&shared.disk, manifest)?; // store the chunk list only after the download has proved it correct
                 }
                 Ok((did_something, complete.is_some()))
             });
@@ -541,7 +544,7 @@ impl<F: FileSystem> Fetches<F> {
     ) -> io::Result<Option<RelPath>> {
         let Entry::File { content, size, mtime, mode } = entry else { return Ok(None) };
         if let Some(complete) = self.complete.remove(content) {
-            let temp = shared.new_temp(); // free the download's file name for another download of this content
+            let temp = shared.scratch.new_temp(); // free the download's file name for another download of this content
             shared.disk.rename_new(&complete, &temp)?;
             shared.disk.set_mtime(&temp, *mtime)?;
             return Ok(Some(temp));
@@ -554,14 +557,16 @@ impl<F: FileSystem> Fetches<F> {
             Some(bytes) => Some(bytes.clone()),
             None if *size == 0 => Some(Bytes::new()),
             // An old version that cannot be read, such as one of root, is downloaded.
-            None if *size <= WHOLE => shared.store.read_content(&shared.disk, *content).ok().flatten().map(Bytes::from),
+            None if *size <= WHOLE => {
+                shared.versions.store().read_content(&shared.disk, *content).ok().flatten().map(Bytes::from)
+            }
             None => None,
         };
         if bytes.is_none() && (*size > MAX_ONE_STEP_SIZE || shared.index.with_content(*content).next().is_none()) {
             self.start_fetch(shared, path, entry)?;
             return Ok(None);
         }
-        let temp = shared.new_temp();
+        let temp = shared.scratch.new_temp();
         let file = shared.disk.create(&temp)?;
         let written = match &bytes {
             Some(bytes) => shared.disk.write_at(&file, bytes, 0).map(|()| true),

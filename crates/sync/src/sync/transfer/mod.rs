@@ -1,37 +1,31 @@
 //! Exchanges events and contents with peers. This file handles their messages, and produces the messages for them.
 //!
-//! - `message` and `packet` are the wire format. `peer`, `access` and `window` are the state of a connection.
-//! - `fetch`, `backlog` and `assembly` download contents. `patch` and `successors` reuse bytes that are already there.
+//! `fetch`, `backlog` and `assembly` download contents. `successors` reuses bytes that are already there.
 
-pub(super) mod access;
 mod assembly;
 pub(super) mod backlog;
 pub(super) mod fetch;
-pub(super) mod message;
-pub(super) mod packet;
-pub(super) mod patch;
-pub(super) mod peer;
 pub(super) mod successors;
-mod window;
 
 use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
 
-use super::in_step::agreement::Mark;
+use super::connection::access::Access;
+use super::connection::agreement::Mark;
+use super::connection::message::Message;
+use super::connection::packet::Packet;
+use super::connection::patch;
+use super::connection::peer::{Peer, Push, Request};
+use super::ignoring::withholding::{Secrets, may_send};
 use super::index::Stamp;
-use super::rules::withholding::{Secrets, may_send};
 use super::scan::scanner::Scanner;
 use super::shared::Shared;
 use super::{Engine, Notice};
 use crate::folder::{FileSystem, Manifest, WHOLE};
 use crate::merge::{Author, Batch, ChunkId, ContentId, DeviceId, Entry, Event, EventId, NotAdded, Recall, RelPath};
-use access::Access;
-use message::Message;
 use netbelt_protocols::mutant;
-use packet::Packet;
-use peer::{Peer, Push, Request};
 use successors::SharedChunks;
 
 /// The access rights of devices. Disconnected devices are included, because their events can arrive through other peers.
@@ -50,7 +44,7 @@ impl Rights {
     fn read_only_source<F: FileSystem>(&self, shared: &Shared<F>, from: DeviceId, batch: &Batch) -> Option<DeviceId> {
         let Event { author, seq, .. } = &batch.events[0];
         let is_adopted = self.adopted.get(author).is_some_and(|last| seq <= last);
-        self.read_only_device(shared.author.device, from, *author).filter(|_| !is_adopted)
+        self.read_only_device(shared.journal.author().device, from, *author).filter(|_| !is_adopted)
     }
 
     /// Returns the read-only device that makes the events of `author` unacceptable if they come `from` that peer.
@@ -71,8 +65,8 @@ impl Rights {
     /// Notes the peers whose events have all arrived.
     pub(super) fn check_caught_up<F: FileSystem>(&self, shared: &mut Shared<F>) {
         for (id, peer) in &mut shared.peers {
-            let is_accepted = |author| self.read_only_device(shared.author.device, *id, author).is_none();
-            peer.disclosure.check(&shared.history, is_accepted);
+            let is_accepted = |author| self.read_only_device(shared.journal.author().device, *id, author).is_none();
+            peer.disclosure.check(shared.journal.history(), is_accepted);
         }
     }
 
@@ -99,7 +93,7 @@ impl Rights {
     /// Requests the rejected events again, because some of them may have become acceptable.
     fn request_rejected_again<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
         self.rejected.clear();
-        let known = shared.history.known();
+        let known = shared.journal.history().known();
         shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
     }
 
@@ -143,7 +137,7 @@ impl Rights {
         }
         let last = batch.events.last().expect("a batch has an event").id;
         shared.recall(Recall::Ids(&[last]))?;
-        if shared.history.contains(&last) {
+        if shared.journal.history().contains(&last) {
             return Ok(Ok(()));
         }
         shared.recall(Recall::For(&batch))?;
@@ -154,35 +148,37 @@ impl Rights {
         }
         let log = RelPath::private("events.jsonl");
         // Validate the events before appending them, because an inconsistent event log would prevent the next start.
-        match shared.history.check(&batch) {
+        match shared.journal.history().check(&batch) {
             Ok(()) => {}
             Err(NotAdded::Gap { .. }) => {
                 // Request the missing events. If writing the event log failed recently, wait for the scheduled retry instead.
                 if !shared.troubles.is_backing_off(&log) {
-                    let known = Message::Known(shared.history.known());
+                    let known = Message::Known(shared.journal.history().known());
                     shared.peers.get_mut(&from).expect("it is there").send(known);
                 }
                 return Ok(Ok(()));
             }
             Err(why @ NotAdded::NotNext { .. }) => return Ok(Err(why.to_string())),
         }
-        let (number, ids) = (shared.log.batches(), batch.events.iter().map(|event| event.id).collect::<Vec<_>>());
-        if let Err(error) = shared.log.append(&shared.disk, text) {
+        let (number, ids) = (shared.journal.batches(), batch.events.iter().map(|event| event.id).collect::<Vec<_>>());
+        if let Err(error) = shared.journal.append_received(&shared.disk, text) {
             // The event log cannot be written, so drop this batch of events. It is requested again when the disk has space.
-            shared.space.dropped_bytes = text.len() as u64;
+            shared.versions.space_mut().on_batch_dropped(text.len() as u64);
             shared.record_error(log, &error);
             return Ok(Ok(()));
         }
-        shared.space.expects_events |= ids.len() >= LARGE_BATCH;
+        if ids.len() >= LARGE_BATCH {
+            shared.versions.space_mut().on_large_batch();
+        }
         shared.todo.note_moves(&batch, |path| shared.index.get(path).is_some());
         let added = shared.add_to_history(batch)?;
         if added.forked {
             shared.notices.push_back(Notice::Forked { device: author.device });
         }
-        if author == shared.author {
+        if author == shared.journal.author() {
             self.switch_incarnation(shared);
         }
-        shared.has_to_forget = true;
+        shared.versions.review_forgotten();
         // These events may have been rejected earlier, so remove them from the lists of rejected events.
         self.rejected.retain(|id, _| !ids.contains(id));
         shared.peers.values_mut().for_each(|peer| peer.rejected_chains.retain(|(_, end)| !ids.contains(end)));
@@ -196,8 +192,8 @@ impl Rights {
     /// Switches to a new author id for this directory's events. This is needed if a peer has events with the current author id that the
     /// local log lacks. That happens, for example, after the directory was restored from a backup.
     fn switch_incarnation<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
-        shared.author.incarnation = shared.next_incarnation;
-        shared.notices.push_back(Notice::Reborn { incarnation: shared.next_incarnation });
+        let incarnation = shared.journal.switch_incarnation();
+        shared.notices.push_back(Notice::Reborn { incarnation });
     }
 }
 
@@ -245,7 +241,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Registers a newly connected peer, and sends it a summary of the local events as soon as they include the local ignore rules.
     pub fn join(&mut self, peer: DeviceId) {
-        if self.shared.mirror_rules.on_join(peer) {
+        if self.shared.role.mirror_rules().on_join(peer) {
             self.is_idle = false;
             self.scan_all();
         }
@@ -301,16 +297,16 @@ impl<F: FileSystem> Engine<F> {
                 let has_followed_marker = peer.push_queue.iter().any(|part| matches!(part, Push::Followed));
                 peer.push_queue.clear();
                 peer.push_queue.extend(has_followed_marker.then_some(Push::Followed));
-                let missing = self.shared.history.missing(&theirs);
+                let missing = self.shared.journal.history().missing(&theirs);
                 // A peer that lacks most of the log is probably new. It writes nothing before it has all events, and may have the files.
                 // It can buffer the contents of one batch.
-                let finds_contents = missing.len() <= (self.shared.log.batches() / 2).max(1);
+                let finds_contents = missing.len() <= (self.shared.journal.batches() / 2).max(1);
                 peer.push_queue.extend(missing.into_iter().map(|number| Push::Batch {
                     number,
                     contents: Vec::new(),
                     finds_contents,
                 }));
-                if self.shared.history.lacks(&theirs, self.shared.author) {
+                if self.shared.journal.history().lacks(&theirs, self.shared.journal.author()) {
                     self.rights.switch_incarnation(&mut self.shared);
                 }
             }
@@ -421,7 +417,7 @@ fn next_response_or_push<F: FileSystem>(
         }
         match peer.push_queue.pop_front() {
             Some(Push::Batch { number, contents, finds_contents }) => {
-                let text = shared.log.read(&shared.disk, number)?;
+                let text = shared.journal.read_batch(&shared.disk, number)?;
                 let contents = if finds_contents { small_contents(shared, &text) } else { contents };
                 let contents_follow = !contents.is_empty();
                 let peer = shared.peers.get_mut(&to).expect("it is there");
@@ -489,7 +485,7 @@ pub(super) fn read_small<F: FileSystem>(shared: &Shared<F>, content: ContentId) 
             return Some(bytes.into());
         }
     }
-    shared.store.read_content(&shared.disk, content).ok().flatten().map(Bytes::from)
+    shared.versions.store().read_content(&shared.disk, content).ok().flatten().map(Bytes::from)
 }
 
 fn read_chunk<F: FileSystem>(
@@ -512,7 +508,7 @@ fn read_chunk<F: FileSystem>(
             return Some(bytes.into());
         }
     }
-    shared.store.read_chunk(&shared.disk, chunk).ok().flatten().map(Bytes::from)
+    shared.versions.store().read_chunk(&shared.disk, chunk).ok().flatten().map(Bytes::from)
 }
 
 fn manifest_for<F: FileSystem>(
@@ -521,13 +517,13 @@ fn manifest_for<F: FileSystem>(
     content: ContentId,
     like: Option<ContentId>,
 ) -> io::Result<Message> {
-    let Some(manifest) = shared.store.manifest(&shared.disk, content)? else {
+    let Some(manifest) = shared.versions.store().manifest(&shared.disk, content)? else {
         // A power failure may have destroyed the chunk list of an existing file. Rebuild the list before the peer retries.
         // Each attempt makes the peer retry, so only a file that the scanner can read will do.
         let is_readable = |path: &&RelPath| {
             let is_skipped =
                 scanner.is_below_unlisted(path) || shared.rules.is_paused(path) || shared.rules.is_ignored(path, false);
-            !is_skipped && !shared.troubles.has(path) && !shared.guard.is_held(path)
+            !is_skipped && !shared.troubles.has(path) && !shared.scan.guard().is_held(path)
         };
         let path = shared.index.with_content(content).find(is_readable).cloned();
         if let Some(path) = path {
@@ -536,7 +532,7 @@ fn manifest_for<F: FileSystem>(
         }
         return Ok(Message::Lacking(content));
     };
-    let old = like.map(|like| shared.store.manifest(&shared.disk, like)).transpose()?.flatten();
+    let old = like.map(|like| shared.versions.store().manifest(&shared.disk, like)).transpose()?.flatten();
     let like = like.filter(|_| old.is_some());
     Ok(Message::Manifest { content, like, difference: old.unwrap_or_default().difference(&manifest) })
 }

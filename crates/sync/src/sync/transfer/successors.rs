@@ -19,7 +19,7 @@ pub(in crate::sync) fn successors<F: FileSystem>(
         Entry::File { content, size, .. } if size > WHOLE => Some((path.clone(), content)),
         Entry::File { .. } | Entry::Directory { .. } | Entry::Symlink { .. } => None,
     };
-    Ok(shared.history.later_paths(content).into_iter().filter_map(current).collect())
+    Ok(shared.journal.history().later_paths(content).into_iter().filter_map(current).collect())
 }
 
 /// The places of the chunks in the successors of the old version that a peer has requested last.
@@ -43,7 +43,7 @@ impl SharedChunks {
         if self.key != key {
             *self = Self { key, places: BTreeMap::new() };
             for (path, newer) in successors(shared, content)? {
-                let manifest = shared.store.manifest(&shared.disk, newer)?.unwrap_or_default();
+                let manifest = shared.versions.store().manifest(&shared.disk, newer)?.unwrap_or_default();
                 self.places.extend(manifest.ranges().map(|(chunk, range)| (chunk, (path.clone(), range.start))));
             }
         }

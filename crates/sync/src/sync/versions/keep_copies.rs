@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use super::copies::Copies;
 use crate::folder::{COPIES, FileSystem, copy_of, is_absent};
 use crate::merge::{ContentId, Entry, RelPath};
 use crate::sync::Notice;
 use crate::sync::index::Stamp;
 use crate::sync::shared::Shared;
+use crate::sync::state::copies::Copies;
 
 /// Maximum number of files that are copied before other work can run.
 const FILES_PER_STEP: usize = 2000;
@@ -23,13 +23,14 @@ const MAX_FAILURES: usize = 10;
 pub(in crate::sync) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
     let mut stored = Vec::new();
     for content in shared.index.take_replaced() {
-        if !shared.copies.contents.contains(&content) || shared.index.with_content(content).next().is_some() {
+        if !shared.versions.copies().contents().contains(&content)
+            || shared.index.with_content(content).next().is_some()
+        {
             continue;
         }
         match retire_one(shared, content) {
             Ok(()) => {
-                shared.copies.contents.remove(&content);
-                shared.has_to_forget = true; // if the user ran `sync-peer forget` earlier, the content just stored may need erasing
+                shared.versions.on_copy_retired(content);
                 stored.push(content);
             }
             Err(error) => {
@@ -45,40 +46,41 @@ fn retire_one<F: FileSystem>(shared: &mut Shared<F>, content: ContentId) -> io::
     let path = copy_of(content);
     let Some(stat) = shared.disk.find(&path)? else { return Ok(()) };
     // If the version store already has this content, restart its retention period there and delete the backup copy.
-    if shared.store.renew(&shared.disk, content)? {
+    if shared.versions.store().renew(&shared.disk, content)? {
         shared.disk.remove_file(&path)?;
     } else {
-        shared.store.keep(&shared.disk, &path, content, None, (stat.size, stat.mtime))?;
+        shared.versions.store_mut().keep(&shared.disk, &path, content, None, (stat.size, stat.mtime))?;
     }
     Ok(())
 }
 
 /// Makes backup copies of a limited number of files. Returns false if there is nothing left to copy.
 pub(in crate::sync) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool> {
-    let (wanted, version) = (shared.copies.policy, shared.index.version());
+    let wanted = shared.versions.copies().policy();
+    let version = shared.index.version();
     if wanted == Copies::Never {
-        shared.copies.policy = Copies::Existing;
+        shared.versions.copies_mut().stop();
         remove_unneeded(shared);
     }
-    if !matches!(wanted, Copies::Shared | Copies::Always) || shared.copies.complete_at_version == Some(version) {
+    if !shared.versions.copies().has_work(version) {
         return Ok(false);
     }
     let (files, is_all) = files_without_copy(shared);
     let (mut made, mut failures) = (Vec::new(), 0);
     for (path, content, size) in files {
-        if wanted == Copies::Always && !has_space(shared, size)? {
+        if wanted == Copies::Always && !shared.versions.copies_mut().fits(&shared.disk, size)? {
             stop(shared, "the disk has too little space for more copies of the current files");
             break;
         }
-        let temp = shared.new_temp();
+        let temp = shared.scratch.new_temp();
         match copy(shared, &path, &temp) {
             Ok(true) => made.push((temp, content)),
             copied => {
                 let _ = shared.disk.remove_file(&temp); // if this fails, the next start removes the file
-                shared.copies.skipped.insert(content);
+                shared.versions.copies_mut().skip(content);
                 failures += usize::from(copied.is_err());
-                if made.is_empty() && !shared.copies.has_copied && failures == MAX_FAILURES {
-                    shared.copies.policy = Copies::Existing;
+                if made.is_empty() && !shared.versions.copies().has_copied() && failures == MAX_FAILURES {
+                    shared.versions.copies_mut().stop();
                     if wanted == Copies::Always {
                         stop(shared, "the current files cannot be copied");
                     }
@@ -88,7 +90,7 @@ pub(in crate::sync) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io::R
         }
     }
     if is_all {
-        shared.copies.complete_at_version = Some(version);
+        shared.versions.copies_mut().on_complete(version);
     }
     if !made.is_empty()
         && let Err(error) = commit_copies(shared, &made)
@@ -104,12 +106,12 @@ pub(in crate::sync) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io::R
 /// Returns the next group of files that need a backup copy, and a flag that is true if no further files need one.
 fn files_without_copy<F: FileSystem>(shared: &Shared<F>) -> (Vec<(RelPath, ContentId, u64)>, bool) {
     let (mut files, mut new, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
-    let takes_space = shared.copies.policy == Copies::Always;
+    let takes_space = shared.versions.copies().policy() == Copies::Always;
     let checks = shared.todo.checks();
     let is_changing = |path| checks.contains_key(path) || !checks.is_empty() && shared.todo.is_throttled(path);
     for (path, known) in shared.index.range(&RelPath::root()).filter(|(path, _)| !is_changing(*path)) {
         let Entry::File { content, size, .. } = known.on_disk.entry else { continue };
-        let has_copy = shared.copies.contents.contains(&content) || shared.copies.skipped.contains(&content);
+        let has_copy = shared.versions.copies().has_tried(content);
         if size == 0 || has_copy || takes_space && size > MAX_FULL_COPY_SIZE || !new.insert(content) {
             continue;
         }
@@ -122,13 +124,6 @@ fn files_without_copy<F: FileSystem>(shared: &Shared<F>) -> (Vec<(RelPath, Conte
     (files, true)
 }
 
-/// Returns true if a backup copy of `size` bytes fits on the disk. Half of the space that was free before the first copy must stay free.
-fn has_space<F: FileSystem>(shared: &mut Shared<F>, size: u64) -> io::Result<bool> {
-    let space = shared.disk.space()?;
-    let reserve = *shared.copies.reserve.get_or_insert(space / 2);
-    Ok(space.saturating_sub(size) >= reserve)
-}
-
 /// Copies a file to `temp`. Returns false if the file has changed since it was indexed.
 fn copy<F: FileSystem>(shared: &Shared<F>, path: &RelPath, temp: &RelPath) -> io::Result<bool> {
     let Some(known) = shared.index.get(path) else { return Ok(false) };
@@ -139,7 +134,7 @@ fn copy<F: FileSystem>(shared: &Shared<F>, path: &RelPath, temp: &RelPath) -> io
         return Ok(false);
     }
     let copy = shared.disk.create(temp)?;
-    if shared.copies.policy == Copies::Shared {
+    if shared.versions.copies().policy() == Copies::Shared {
         shared.disk.share(&file, &copy)?;
     } else {
         shared.disk.set_len(&copy, size)?;
@@ -156,23 +151,18 @@ fn commit_copies<F: FileSystem>(shared: &mut Shared<F>, made: &[(RelPath, Conten
         Ok(()) | Err(_) => {}
     }
     shared.flush_temps(made.iter().map(|(temp, _)| temp))?;
-    for (temp, content) in made {
-        shared.disk.rename_over(temp, &copy_of(*content))?;
-        shared.copies.contents.insert(*content);
-    }
-    shared.copies.has_copied = true;
-    Ok(())
+    shared.versions.copies_mut().commit(&shared.disk, made)
 }
 
 fn stop<F: FileSystem>(shared: &mut Shared<F>, why: &str) {
-    shared.copies.policy = Copies::Existing;
+    shared.versions.copies_mut().stop();
     shared.notices.push_back(Notice::Skipped { path: RelPath::private(COPIES), why: why.to_owned() });
 }
 
 /// Frees space on a full disk by removing the backup copies of unchanged files. Does nothing if the copies are reflinks, which take no
 /// extra space. Returns true if it removed a copy.
 pub(super) fn free_space<F: FileSystem>(shared: &mut Shared<F>) -> bool {
-    let has_removed = shared.copies.uses_space() && remove_unneeded(shared);
+    let has_removed = shared.versions.copies().uses_space() && remove_unneeded(shared);
     if has_removed {
         stop(shared, "the disk was full, so the copies of the current files were removed");
     }
@@ -183,12 +173,12 @@ pub(super) fn free_space<F: FileSystem>(shared: &mut Shared<F>) -> bool {
 fn remove_unneeded<F: FileSystem>(shared: &mut Shared<F>) -> bool {
     let is_there = |path| matches!(shared.entry_if_unchanged(path), Ok(Some(_)));
     let is_unneeded = |content: &&ContentId| shared.index.with_content(**content).any(is_there);
-    let unneeded: Vec<_> = shared.copies.contents.iter().filter(is_unneeded).copied().collect();
+    let unneeded: Vec<_> = shared.versions.copies().contents().iter().filter(is_unneeded).copied().collect();
     let mut has_removed = false;
     for content in unneeded {
         match shared.disk.remove_file(&copy_of(content)) {
             Err(error) if !is_absent(&error) => {}
-            Ok(()) | Err(_) => has_removed |= shared.copies.contents.remove(&content),
+            Ok(()) | Err(_) => has_removed |= shared.versions.copies_mut().remove(content),
         }
     }
     has_removed

@@ -31,7 +31,7 @@ impl<F: FileSystem> Engine<F> {
         }
         if self.is_held_back(&path) {
             // The file was deleted locally, but the deletion still awaits confirmation. Cancel it, so that the peers never see it.
-            self.shared.guard.release(&path);
+            self.shared.scan.guard_mut().release(&path);
             self.shared.fetch_again(path.clone());
             self.shared.rules.touch(&path, Editor::User);
             self.retire_copies();
@@ -54,23 +54,23 @@ impl<F: FileSystem> Engine<F> {
         if manifest.content() == content {
             return Ok(None);
         }
-        self.shared.store.put_manifest(&self.shared.disk, &manifest)?;
+        self.shared.versions.store().put_manifest(&self.shared.disk, &manifest)?;
         let entry = Entry::File { content: manifest.content(), size, mode, mtime };
         self.shared.index.record_damage(path, entry);
         self.shared.todo.want(path.clone());
-        Ok(self.shared.history.tree().at(path).map(|node| node.entry.clone()))
+        Ok(self.shared.journal.tree().at(path).map(|node| node.entry.clone()))
     }
 
     /// Returns the locally deleted paths at or below `path` whose deletion is waiting for confirmation, each with its last version.
     pub fn held_back(&self, path: &RelPath) -> Vec<(RelPath, Entry)> {
         let is_there = |held: &RelPath| held == path || held.ancestors().any(|at| at == *path);
-        let held = self.shared.guard.held().iter().filter(|held| is_there(held) && self.is_held_back(held));
-        held.filter_map(|held| Some((held.clone(), self.shared.history.tree().at(held)?.entry.clone()))).collect()
+        let held = self.shared.scan.guard().held().iter().filter(|held| is_there(held) && self.is_held_back(held));
+        held.filter_map(|held| Some((held.clone(), self.shared.journal.tree().at(held)?.entry.clone()))).collect()
     }
 
     fn is_held_back(&self, path: &RelPath) -> bool {
-        self.shared.guard.is_held(path)
-            && self.shared.history.tree().at(path).is_some()
+        self.shared.scan.guard().is_held(path)
+            && self.shared.journal.tree().at(path).is_some()
             && matches!(self.shared.disk.find(path), Ok(None))
     }
 
@@ -87,27 +87,25 @@ impl<F: FileSystem> Engine<F> {
 
     /// Notifies the engine that a program has written to a replaced or deleted file. `content` is the file's content id before that write.
     pub fn touch_old(&mut self, content: ContentId) {
-        self.shared.late.suspects.insert(content);
+        self.shared.versions.late_writes_mut().suspect([content]);
     }
 
     /// Publishes late writes, which a program makes to an open file after the engine has replaced or deleted that file. Each late write is
     /// treated like a concurrent edit by another device. Returns false if there are no late writes.
     pub(in crate::sync) fn publish_late_writes(&mut self) -> io::Result<bool> {
-        let mut some = std::mem::take(&mut self.shared.late.suspects);
-        if let Some(next) = some.iter().nth(LATE_CHECKS_PER_STEP).copied() {
-            self.shared.late.suspects = some.split_off(&next);
-        }
-        let has_more = !self.shared.late.suspects.is_empty();
+        let late_writes = self.shared.versions.late_writes_mut();
+        let some = late_writes.take_suspects(LATE_CHECKS_PER_STEP);
+        let has_more = late_writes.has_suspects();
         for old in some {
             // Recall first: once a modified file has its new name, a failure would leave its write unpublished.
-            if !self.shared.history.is_whole()
-                && !matches!(self.shared.store.is_intact(&self.shared.disk, old), Ok(true))
+            if !self.shared.journal.history().is_whole()
+                && !matches!(self.shared.versions.store().is_intact(&self.shared.disk, old), Ok(true))
             {
                 self.shared.recall(Recall::All)?;
             }
             let mut written = Vec::new();
-            if let Err(error) = self.shared.store.rename_written(&self.shared.disk, old, &mut written) {
-                self.shared.late.suspects.insert(old); // retry when space may be available
+            if let Err(error) = self.shared.versions.store_mut().rename_written(&self.shared.disk, old, &mut written) {
+                self.shared.versions.late_writes_mut().suspect([old]); // retry when space may be available
                 self.shared.record_error(RelPath::private("chunks"), &error);
             }
             if !written.is_empty() {
@@ -120,16 +118,14 @@ impl<F: FileSystem> Engine<F> {
                 change.entry =
                     change.entry.take().map(|entry| self.shared.with_known_mode(&change.path, None, device, entry));
             }
-            self.shared.late.changes.extend(changes);
+            self.shared.versions.late_writes_mut().queue(changes);
         }
-        let (late, rules) = (&mut self.shared.late.changes, &self.shared.rules);
-        late.retain(|change| self.shared.mirror.is_none() && !rules.is_ignored(&change.path, false));
-        let changes: Vec<_> = late.extract_if(.., |change| !rules.is_paused(&change.path)).collect();
+        let changes = self.shared.versions.late_writes_mut().take_publishable(&self.shared.role, &self.shared.rules);
         if changes.is_empty() {
             return Ok(has_more && !self.shared.troubles.has(&RelPath::private("chunks")));
         }
         if let Err(error) = self.shared.publish_before_install(changes.clone())? {
-            self.shared.late.changes.extend(changes);
+            self.shared.versions.late_writes_mut().queue(changes);
             self.shared.record_error(RelPath::private("events.jsonl"), &error);
             return Ok(false);
         }
@@ -138,7 +134,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Builds the change that publishes a write to a file that the engine had already replaced. `old` is the content before that write.
     fn late_change(&self, old: ContentId, manifest: &Manifest, stat: &Stat) -> Option<Change> {
-        let history = &self.shared.history;
+        let history = self.shared.journal.history();
         let has_old = |entry: &Entry| matches!(entry, Entry::File { content, .. } if *content == old);
         // Find the event that created the replaced file. Normally the inode identifies that event. As a fallback, search for events with
         // the content `old` whose path no longer holds that content, and take the latest.
@@ -201,7 +197,7 @@ impl<F: FileSystem> Engine<F> {
                     self.fetches.write_content(&mut self.shared, path, entry, self.installer.has_staged(content))?
             {
                 let Stat { size, mtime, .. } = self.shared.disk.stat(&temp)?;
-                self.shared.store.keep(&self.shared.disk, &temp, content, None, (size, mtime))?;
+                self.shared.versions.store_mut().keep(&self.shared.disk, &temp, content, None, (size, mtime))?;
                 self.fetches.release_buffer(content);
             }
             ended.push((path.clone(), None));
@@ -219,7 +215,7 @@ impl<F: FileSystem> Engine<F> {
         }
         // If the event log already lists the requested version as current, publish no new event. Only write the file to the disk.
         let is_in_tree = |(path, entry): &mut (RelPath, Entry)| {
-            self.shared.history.tree().at(path).is_some_and(|node| node.entry == *entry)
+            self.shared.journal.tree().at(path).is_some_and(|node| node.entry == *entry)
         };
         for (path, _) in found.extract_if(.., is_in_tree).collect::<Vec<_>>() {
             self.shared.todo.want(path.clone());
@@ -230,7 +226,7 @@ impl<F: FileSystem> Engine<F> {
         }
         self.shared.recall(Recall::Heads(&found.iter().map(|(path, _)| path.clone()).collect::<Vec<_>>()))?;
         let change = |(path, entry): &(RelPath, Entry)| {
-            Change::new(path.clone(), Some(entry.clone()), self.shared.history.tree().heads(path))
+            Change::new(path.clone(), Some(entry.clone()), self.shared.journal.tree().heads(path))
         };
         match self.shared.publish_before_install(found.iter().map(change).collect())? {
             Ok(()) => {

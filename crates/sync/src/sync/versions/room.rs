@@ -3,21 +3,14 @@
 //! The log and the index get the reserve. Files get the space of old versions, but only if all missing files then fit.
 
 use std::io;
-use std::time::Duration;
 
 use super::keep_copies;
-use super::space::{Need, SPARE_INODES, Shortage, Space, in_blocks};
-use crate::folder::{FileSystem, WHOLE, is_full, reserve};
+use crate::folder::{FileSystem, WHOLE, is_full};
 use crate::merge::{Entry, RelPath};
-use crate::sync::in_step::agreement::Mark;
+use crate::sync::connection::agreement::Mark;
 use crate::sync::pending::Goal;
+use crate::sync::state::space::{Need, SPARE_INODES, Shortage, in_blocks};
 use crate::sync::{Engine, Message};
-
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// A peer that keeps writing never reports the end of its scan.
-const MAX_PEER_WAIT: Duration = Duration::from_secs(300);
-/// With this much free space, a failed write of a record has another cause.
-const AMPLE_BYTES: u64 = 2 * reserve::BYTES;
 
 impl<F: FileSystem> Engine<F> {
     /// Like [`Self::make_room`], at a time when all missing files are known. Also returns true until the clean-up has ended.
@@ -25,26 +18,21 @@ impl<F: FileSystem> Engine<F> {
         if self.shared.troubles.lacking_room().next().is_none() {
             return Ok(false);
         }
-        self.shared.space.decide_at = Some(self.shared.clock.now);
+        self.shared.versions.space_mut().skip_wait_for_peer(self.shared.clock.now);
         Ok(self.cleaning.is_some() || self.make_room()?)
     }
 
     /// Returns true if it has created work.
     pub(super) fn make_room(&mut self) -> io::Result<bool> {
-        let (now, shared) = (self.shared.clock.now, &mut self.shared);
+        let shared = &mut self.shared;
         if shared.troubles.lacking_room().next().is_none() {
-            (shared.space.poll_at, shared.space.decide_at) = (None, None);
-            if shared.todo.wanted().is_empty() && shared.space.notices > 0 && shared.disk.space()? > AMPLE_BYTES {
-                shared.space.refill_reserve(&shared.disk);
-                shared.space = Space::default();
-            }
+            shared.versions.space_mut().stop_waiting(&shared.disk, shared.todo.wanted().is_empty())?;
             return Ok(false);
         }
         let free = shared.disk.space()?;
-        if shared.space.poll_at.is_none_or(|at| now >= at) {
-            shared.space.poll_at = Some(now + POLL_INTERVAL);
-            let (before, room) =
-                (std::mem::replace(&mut shared.space.free, free), free.saturating_sub(shared.headroom()));
+        if let Some(before) = shared.versions.space_mut().poll(shared.clock.now, free) {
+            // Another program may have freed space.
+            let room = free.saturating_sub(shared.headroom());
             let has_begun_to_fit = |need: Need| need.new <= room && (need.new > before || free > before + before / 8);
             if free > before && self.needs().any(has_begun_to_fit) {
                 self.retry_lacking_room();
@@ -52,9 +40,11 @@ impl<F: FileSystem> Engine<F> {
             }
         }
         let shared = &mut self.shared;
-        let free = if shared.space.is_over_quota { 0 } else { free };
-        let lacks_records = shared.space.lacks_records && free < AMPLE_BYTES;
-        if keep_copies::free_space(shared) || lacks_records && shared.space.release_reserve(&shared.disk) {
+        let free = shared.versions.space().usable(free);
+        let lacks_records = shared.versions.space().lacks_records(free);
+        if keep_copies::free_space(shared)
+            || (lacks_records && shared.versions.space_mut().release_reserve(&shared.disk))
+        {
             self.retry_lacking_room();
             return Ok(true);
         }
@@ -62,11 +52,9 @@ impl<F: FileSystem> Engine<F> {
             return Ok(false);
         }
         // A merge of rules stores a small file at each retry, which is no new situation.
-        let situation = [shared.history.count() as u64, shared.store.added_bytes() / (2 * WHOLE)];
+        let situation = [shared.journal.history().count() as u64, shared.versions.store().added_bytes() / (2 * WHOLE)];
         let shortage = if lacks_records {
-            // If the released reserve has not helped, fewer bytes will not either.
-            let bytes = shared.space.dropped_bytes.saturating_sub(free).max(shared.space.spent(&shared.disk));
-            shared.space.for_records.begin(situation, free).then_some(Shortage::Records(bytes))
+            shared.versions.space_mut().shortage_of_records(&shared.disk, situation, free)
         } else {
             self.shortage_of_files(free)
         };
@@ -85,14 +73,14 @@ impl<F: FileSystem> Engine<F> {
     /// Returns `None` until all missing files are known, and if they have had their attempt.
     fn shortage_of_files(&mut self, free: u64) -> Option<Shortage> {
         let now = self.shared.clock.now;
-        let is_due = now >= *self.shared.space.decide_at.get_or_insert(now + MAX_PEER_WAIT);
+        let is_due = self.shared.versions.space_mut().has_waited_for_peer(now);
         if !(is_due || self.has_events_of_idle_peer() && self.has_reached(Goal::Drained)) {
             return None;
         }
-        self.shared.space.decide_at = None;
         let needs: Vec<_> = self.needs().collect();
         let total = needs.iter().map(|need| need.new).fold(0, u64::saturating_add);
-        if !self.shared.space.for_files.begin([total, self.shared.store.added_bytes()], free) {
+        let situation = [total, self.shared.versions.store().added_bytes()];
+        if !self.shared.versions.space_mut().begin_for_files(situation, free) {
             return None;
         }
         if free > WHOLE && self.lacks_inodes() {
@@ -113,16 +101,16 @@ impl<F: FileSystem> Engine<F> {
         };
         shared.troubles.lacking_room().chain(shared.todo.wanted().iter().filter(follows)).map(move |path| {
             let is_missing = shared.todo.is_wanted(path) && !self.installer.staged.contains_key(path);
-            let new = shared.history.tree().at(path).filter(|_| is_missing).map_or(0, |node| size(&node.entry));
+            let new = shared.journal.tree().at(path).filter(|_| is_missing).map_or(0, |node| size(&node.entry));
             Need {
-                new: in_blocks(shared.space.downloads.get(path).map_or(new, |bytes| new.min(*bytes))),
+                new: shared.versions.space().needed_for(path, new),
                 old: shared.index.get(path).map_or(0, |known| in_blocks(size(&known.on_disk.entry))),
             }
         })
     }
 
     fn lacks_inodes(&mut self) -> bool {
-        let temps: Vec<_> = (0..SPARE_INODES).map(|_| self.shared.new_temp()).collect();
+        let temps: Vec<_> = (0..SPARE_INODES).map(|_| self.shared.scratch.new_temp()).collect();
         let lacks = temps.iter().any(|temp| self.shared.disk.create(temp).is_err_and(|error| is_full(&error)));
         temps.iter().for_each(|temp| drop(self.shared.disk.remove_file(temp)));
         lacks
@@ -131,11 +119,9 @@ impl<F: FileSystem> Engine<F> {
     /// Clears the errors, so that the paths count as pending work and `once` waits for them.
     pub(super) fn retry_lacking_room(&mut self) {
         let shared = &mut self.shared;
-        (shared.space.lacks_records, shared.space.is_over_quota) = (false, false);
-        shared.space.dropped_bytes = 0;
-        shared.space.downloads.clear();
+        shared.versions.space_mut().on_retry();
         if shared.drops_events() {
-            let known = shared.history.known();
+            let known = shared.journal.history().known();
             shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
         }
         for path in shared.troubles.lacking_room().cloned().collect::<Vec<_>>() {

@@ -11,9 +11,9 @@ const GUESSES: usize = 2;
 const LITERAL: u8 = GUESSES as u8;
 
 /// Each guess is as long as the chunk.
-pub(super) type Guesses = [Bytes; GUESSES];
+pub(in crate::sync) type Guesses = [Bytes; GUESSES];
 
-pub(super) const fn signature_len(chunk_len: u32) -> usize {
+pub(in crate::sync) const fn signature_len(chunk_len: u32) -> usize {
     (chunk_len as usize).div_ceil(BLOCK) * GUESSES * HASH
 }
 

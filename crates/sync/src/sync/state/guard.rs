@@ -52,11 +52,11 @@ impl Guard {
         self.held.contains(path)
     }
 
-    pub(super) fn hold(&mut self, paths: impl IntoIterator<Item = RelPath>) {
+    pub(in crate::sync) fn hold(&mut self, paths: impl IntoIterator<Item = RelPath>) {
         self.held.extend(paths);
     }
 
-    pub(super) fn release_all(&mut self) -> BTreeSet<RelPath> {
+    pub(in crate::sync) fn release_all(&mut self) -> BTreeSet<RelPath> {
         std::mem::take(&mut self.held)
     }
 
@@ -67,6 +67,10 @@ impl Guard {
 
     pub(in crate::sync) fn confirm(&mut self, paths: impl IntoIterator<Item = RelPath>) {
         self.confirmed.extend(paths);
+    }
+
+    pub(in crate::sync) fn confirm_held(&mut self) {
+        self.confirmed.extend(self.held.iter().cloned());
     }
 
     /// Drops the confirmations of the files that are deleted.
@@ -88,7 +92,7 @@ impl Guard {
         self.allowance = 0;
     }
 
-    pub(super) fn recently_deleted(&self, now: Time) -> u64 {
+    pub(in crate::sync) fn recently_deleted(&self, now: Time) -> u64 {
         if now < self.deleted_bytes.1 + WINDOW { self.deleted_bytes.0 } else { 0 }
     }
 
@@ -96,7 +100,13 @@ impl Guard {
     /// `was_held` is true if the deletion is already waiting, which it does however many files have been added in the meantime.
     ///
     /// Files that were both created and deleted within `WINDOW` do not count, because editors often create short-lived files.
-    pub(super) fn judge(&mut self, now: Time, lost: &BTreeSet<RelPath>, files: usize, was_held: bool) -> Verdict {
+    pub(in crate::sync) fn judge(
+        &mut self,
+        now: Time,
+        lost: &BTreeSet<RelPath>,
+        files: usize,
+        was_held: bool,
+    ) -> Verdict {
         self.file_counts.retain(|(at, _)| now < *at + WINDOW);
         let most = self.file_counts.iter().map(|(_, files)| *files).fold(files, usize::max);
         let fewer = most + lost.len() - files;

@@ -3,8 +3,8 @@
 //! An idle engine sends a digest of its events, and withdraws it as soon as a local change is pending. A peer can also ask the engine to
 //! scan first, because some changes cause no notification.
 
+use super::access::Access;
 use crate::merge::EventId;
-use crate::sync::transfer::access::Access;
 
 /// How closely a peer must look at its disk before it answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,25 +62,25 @@ pub(in crate::sync) struct Agreement {
 
 impl Agreement {
     /// Returns the digest of the peer, unless it is withdrawn or a question is open.
-    pub(super) fn digest(&self) -> Option<EventId> {
+    pub(in crate::sync) fn digest(&self) -> Option<EventId> {
         self.theirs.filter(|_| !self.awaits_answer())
     }
 
-    pub(super) const fn awaits_answer(&self) -> bool {
+    pub(in crate::sync) const fn awaits_answer(&self) -> bool {
         self.answered < self.asked
     }
 
-    pub(super) const fn answers_questions(&self) -> bool {
+    pub(in crate::sync) const fn answers_questions(&self) -> bool {
         self.answers_questions
     }
 
     /// Returns true if no scan of all files was requested after the question with this number.
-    pub(super) const fn is_current(&self, question: u64) -> bool {
+    pub(in crate::sync) const fn is_current(&self, question: u64) -> bool {
         question >= self.asked_for_all
     }
 
     /// Returns the question to send, if the peer is known to answer.
-    pub(super) fn ask(&mut self, scan: Scan) -> Option<Mark> {
+    pub(in crate::sync) fn ask(&mut self, scan: Scan) -> Option<Mark> {
         if !self.answers_questions {
             self.unsent = self.unsent.max(Some(scan));
             return None;

@@ -14,10 +14,10 @@ pub(in crate::sync) struct Secrets(Option<(u64, BTreeSet<ContentId>)>);
 impl Secrets {
     fn contains<F: FileSystem>(&mut self, shared: &mut Shared<F>, content: ContentId) -> bool {
         self.0.take_if(|(version, _)| *version != shared.rules.version());
-        if self.0.is_none() && !shared.history.is_whole() {
+        if self.0.is_none() && !shared.journal.history().is_whole() {
             // Reading the whole log is not worthwhile for a content that cannot be sent anyway.
-            let is_stored = matches!(shared.store.has_content(&shared.disk, content), Ok(true))
-                || matches!(shared.store.manifest(&shared.disk, content), Ok(Some(_)));
+            let is_stored = matches!(shared.versions.store().has_content(&shared.disk, content), Ok(true))
+                || matches!(shared.versions.store().manifest(&shared.disk, content), Ok(Some(_)));
             let log = RelPath::private("events-*.jsonl.zst");
             if !is_stored || shared.troubles.is_backing_off(&log) {
                 return true;
@@ -29,9 +29,9 @@ impl Secrets {
         }
         let (_, secrets) = self.0.get_or_insert_with(|| {
             let is_ignored = |path: &RelPath| shared.rules.is_ignored(path, false);
-            let ignored = shared.history.file_versions().filter(|(path, _)| is_ignored(path));
+            let ignored = shared.journal.history().file_versions().filter(|(path, _)| is_ignored(path));
             let mut secrets: BTreeSet<_> = ignored.map(|(_, content)| content).collect();
-            for (path, content) in shared.history.file_versions() {
+            for (path, content) in shared.journal.history().file_versions() {
                 if secrets.contains(&content) && !is_ignored(path) {
                     secrets.remove(&content);
                 }
@@ -60,7 +60,7 @@ pub(in crate::sync) fn may_send<F: FileSystem>(
     let rules = &shared.rules;
     let has_it = |entry: &Entry| matches!(entry, Entry::File { content: other, .. } if *other == content);
     let is_rule_file = |path: &RelPath| {
-        let current = shared.history.tree().at(path).map(|node| &node.entry);
+        let current = shared.journal.tree().at(path).map(|node| &node.entry);
         let local = shared.index.get(path).map(|known| &known.on_disk.entry);
         current.into_iter().chain(local).any(has_it) && !rules.is_ignored(path, false)
     };
@@ -75,10 +75,16 @@ pub(in crate::sync) fn may_send<F: FileSystem>(
 
 /// Returns true if the rules of `mirror` ignore all paths that have had `content`.
 fn is_ignored_by_mirror<F: FileSystem>(shared: &mut Shared<F>, mirror: DeviceId, content: ContentId) -> bool {
-    let Some(rules) = shared.mirror_rules.of(mirror) else { return false };
+    let Some(rules) = shared.role.mirror_rules().of(mirror) else { return false };
     let is_ignored = |path: &RelPath| rules.ignores(&shared.disk, path, false);
     if shared.index.with_content(content).next().is_some() {
         return shared.index.with_content(content).all(is_ignored);
     }
-    shared.history.file_versions().filter(|(_, other)| *other == content).map(|(path, _)| path).all(is_ignored)
+    shared
+        .journal
+        .history()
+        .file_versions()
+        .filter(|(_, other)| *other == content)
+        .map(|(path, _)| path)
+        .all(is_ignored)
 }

@@ -15,14 +15,14 @@ const MIN_BYTES: u64 = 128 << 10;
 const MAX_BYTES: u64 = 8 << 20;
 
 #[derive(Default)]
-pub(super) struct Window {
+pub(in crate::sync) struct Window {
     /// The time and length of the latest chunks.
     arrivals: VecDeque<(Time, u64)>,
     bytes: u64,
 }
 
 impl Window {
-    pub(super) fn on_chunk(&mut self, now: Time, len: u64) {
+    pub(in crate::sync) fn on_chunk(&mut self, now: Time, len: u64) {
         self.arrivals.push_back((now, len));
         self.bytes += len;
         while let Some((_, len)) =

@@ -21,12 +21,12 @@ use netbelt_protocols::protocol::Time;
 
 /// The time of a call. The engine's clock is stale between two steps, so the next step sets it.
 #[derive(Clone, Copy)]
-pub(super) struct CallTime(WallTime);
+pub(in crate::sync) struct CallTime(WallTime);
 
 impl CallTime {
-    pub(super) const NEXT_STEP: Self = Self(WallTime(i64::MAX));
+    pub(in crate::sync) const NEXT_STEP: Self = Self(WallTime(i64::MAX));
 
-    pub(super) fn is_before(&mut self, write: WallTime, now: WallTime) -> bool {
+    pub(in crate::sync) fn is_before(&mut self, write: WallTime, now: WallTime) -> bool {
         self.0 = self.0.min(now);
         self.0 < write
     }
@@ -35,11 +35,11 @@ impl CallTime {
 /// The calls of this directory's user.
 #[derive(Default)]
 pub(in crate::sync) struct Calls {
-    pub(super) count: u64,
+    pub(in crate::sync) count: u64,
     /// The time of the first call that still waits.
-    pub(super) since: Option<CallTime>,
+    pub(in crate::sync) since: Option<CallTime>,
     /// True if a file was written after that time, here or on a peer.
-    pub(super) is_overtaken: bool,
+    pub(in crate::sync) is_overtaken: bool,
     /// The files that rounds have given up on, each with its indexed version at that time.
     pub(in crate::sync) given_up: BTreeMap<RelPath, (Obstacle, Option<Stamp>)>,
 }
@@ -56,20 +56,20 @@ pub(in crate::sync) enum Obstacle {
 #[derive(Default)]
 pub(in crate::sync) struct Barriers {
     /// Numbers of the last call that waits for the peer, and of the last call that has passed a barrier.
-    pub(super) requested: u64,
-    pub(super) passed: u64,
-    pub(super) own: Option<OwnRound>,
+    pub(in crate::sync) requested: u64,
+    pub(in crate::sync) passed: u64,
+    pub(in crate::sync) own: Option<OwnRound>,
     /// Number of this engine's last round.
-    pub(super) rounds: u64,
+    pub(in crate::sync) rounds: u64,
     /// The end of the last round, if it found files that cannot be synchronised.
-    pub(super) failed_at: Option<Time>,
+    pub(in crate::sync) failed_at: Option<Time>,
     /// Number of such rounds since the last call.
-    pub(super) failures: u32,
+    pub(in crate::sync) failures: u32,
     /// Number of rounds since the last call that were repeated because a file left its path.
-    pub(super) repeats: u32,
-    pub(super) theirs: Option<Round>,
+    pub(in crate::sync) repeats: u32,
+    pub(in crate::sync) theirs: Option<Round>,
     /// The peer's last request to scan, until the peer has learnt of a later write.
-    pub(super) question: Option<(u64, CallTime)>,
+    pub(in crate::sync) question: Option<(u64, CallTime)>,
 }
 
 impl Barriers {
@@ -88,7 +88,7 @@ impl Barriers {
         self.theirs.iter_mut().for_each(|round| round.stage = Stage::Reading(EarlierChanges::default()));
     }
 
-    pub(super) fn on_reached(&mut self, number: u64, is_complete: bool) {
+    pub(in crate::sync) fn on_reached(&mut self, number: u64, is_complete: bool) {
         if let Some(OwnRound { round, .. }) = &mut self.own
             && round.number == number
             && matches!(round.stage, Stage::Asking)
@@ -98,35 +98,35 @@ impl Barriers {
     }
 }
 
-pub(super) struct OwnRound {
+pub(in crate::sync) struct OwnRound {
     /// The last call that the round covers.
-    pub(super) call: u64,
+    pub(in crate::sync) call: u64,
     /// The value of `Shared::departures` at its start.
-    pub(super) departures: usize,
-    pub(super) round: Round,
+    pub(in crate::sync) departures: usize,
+    pub(in crate::sync) round: Round,
 }
 
-pub(super) struct Round {
-    pub(super) number: u64,
-    pub(super) stage: Stage,
+pub(in crate::sync) struct Round {
+    pub(in crate::sync) number: u64,
+    pub(in crate::sync) stage: Stage,
     /// Other rules may release files, so the round starts again if this version changes.
-    pub(super) rules_version: u64,
+    pub(in crate::sync) rules_version: u64,
     /// False if a file could not be synchronised at some time during the round.
-    pub(super) is_complete: bool,
+    pub(in crate::sync) is_complete: bool,
 }
 
 impl Round {
-    pub(super) fn new(number: u64, rules_version: u64) -> Self {
+    pub(in crate::sync) fn new(number: u64, rules_version: u64) -> Self {
         Self { number, stage: Stage::Reading(EarlierChanges::default()), rules_version, is_complete: true }
     }
 
-    pub(super) fn on_answer(&mut self, is_complete: bool) {
+    pub(in crate::sync) fn on_answer(&mut self, is_complete: bool) {
         self.is_complete &= is_complete;
         self.stage = Stage::Installing(None);
     }
 }
 
-pub(super) enum Stage {
+pub(in crate::sync) enum Stage {
     Reading(EarlierChanges),
     /// The peer must get this many batches of the log.
     Sending(usize),
@@ -135,14 +135,14 @@ pub(super) enum Stage {
 }
 
 /// The installs that were pending at the start of the last stage.
-pub(super) struct Awaited {
-    pub(super) left: Vec<RelPath>,
-    pub(super) contents: BTreeSet<ContentId>,
+pub(in crate::sync) struct Awaited {
+    pub(in crate::sync) left: Vec<RelPath>,
+    pub(in crate::sync) contents: BTreeSet<ContentId>,
 }
 
 /// The local changes that were pending at the end of a scan, once they are listed.
 #[derive(Default)]
-pub(crate) struct EarlierChanges(pub(super) Option<Vec<EarlierChange>>);
+pub(crate) struct EarlierChanges(pub(in crate::sync) Option<Vec<EarlierChange>>);
 
 impl EarlierChanges {
     pub(crate) const fn is_listed(&self) -> bool {
@@ -150,8 +150,8 @@ impl EarlierChanges {
     }
 }
 
-pub(super) struct EarlierChange {
-    pub(super) path: RelPath,
+pub(in crate::sync) struct EarlierChange {
+    pub(in crate::sync) path: RelPath,
     /// The versions that may lack the change: the indexed one, and one that was being read.
-    pub(super) stale: [Option<Stamp>; 2],
+    pub(in crate::sync) stale: [Option<Stamp>; 2],
 }

@@ -1,20 +1,20 @@
 //! Distinguishes what a crash or a backup has left behind from changes that the user made.
 
+use super::index::{IndexEntry, Stamp};
+use super::shared::Shared;
 use crate::folder::FileSystem;
 use crate::merge::{Entry, OnDisk, RelPath};
-use crate::sync::index::{IndexEntry, Stamp};
-use crate::sync::shared::Shared;
 use netbelt_protocols::mutant;
 
 /// If a crash or a backup produced the scanned `entry`, returns the state to record in the index. Returns `None` if the user did.
-pub(in crate::sync) fn leftover<F: FileSystem>(
+pub(super) fn leftover<F: FileSystem>(
     shared: &Shared<F>,
     path: &RelPath,
     known: Option<&IndexEntry>,
     entry: &Entry,
     stamp: &Stamp,
 ) -> Option<OnDisk> {
-    let (recovery, history) = (&shared.recovery, &shared.history);
+    let (recovery, history) = (&shared.recovery, shared.journal.history());
     if was_moved_by_user(shared, path, stamp) && !mutant!("sync_doubts_flushed_files") {
         return None;
     }
@@ -54,12 +54,12 @@ fn was_moved_by_user<F: FileSystem>(shared: &Shared<F>, path: &RelPath, stamp: &
         let is_it = |before: Stamp| before.is_directory && stamp.is_directory || before.equals_except_ctime(stamp);
         from != path
             && shared.index.get(from).is_some_and(|known| !known.is_unflushed && known.stamp.is_some_and(is_it))
-            && shared.index.matches(shared.history.tree(), from)
+            && shared.index.matches(shared.journal.tree(), from)
     })
 }
 
 /// Returns true if the user may not have chosen the attributes of an entry whose content is unchanged. `before` is its indexed stamp.
-pub(in crate::sync) fn has_leftover_attributes<F: FileSystem>(
+pub(super) fn has_leftover_attributes<F: FileSystem>(
     shared: &Shared<F>,
     path: &RelPath,
     before: Option<Stamp>,
@@ -80,7 +80,7 @@ pub(super) fn has_only_zeros<F: FileSystem>(shared: &Shared<F>, path: &RelPath, 
 
 /// Returns true if a missing path must not count as deleted after a power failure. Either the file was not flushed, or the index may have
 /// lost the installation of a newer version. In that case, a deletion would remove the indexed version from its conflict copy.
-pub(in crate::sync) fn may_be_lost<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexEntry) -> bool {
-    let is_outdated = || shared.history.tree().at(path).is_some_and(|node| !node.entry.is_alike(&known.on_disk.entry));
+pub(super) fn may_be_lost<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexEntry) -> bool {
+    let is_outdated = || shared.journal.tree().at(path).is_some_and(|node| !node.entry.is_alike(&known.on_disk.entry));
     shared.recovery.doubts(path) && (known.is_unflushed || is_outdated())
 }

@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use super::coverage::Coverage;
+use super::clock::Clock;
+use super::index::Stamp;
+use super::shared::Shared;
+use super::state::coverage::Coverage;
 use crate::folder::{FileSystem, Kind, is_absent};
 use crate::merge::RelPath;
-use crate::sync::clock::Clock;
-use crate::sync::index::Stamp;
-use crate::sync::shared::Shared;
 use netbelt_protocols::mutant;
 
 /// Maximum number of files and directories that are flushed individually, if their file system can be flushed as a whole.
-pub(in crate::sync) const MAX_SINGLE_FLUSHES: usize = 16;
+pub(super) const MAX_SINGLE_FLUSHES: usize = 16;
 
 /// The paths that could not be flushed.
 pub(crate) type Failures = BTreeMap<RelPath, io::Error>;
@@ -43,7 +43,7 @@ impl<'a, F: FileSystem> Flush<'a, F> {
     /// Returns true if an earlier flush has made the state `stamp` of `path` durable, with its name.
     ///
     /// A moved directory brings old files, so the directories must be as old. The root is left out, because `.sync` has just changed it.
-    pub(in crate::sync) fn is_covered(&mut self, path: &RelPath, stamp: Stamp) -> bool {
+    pub(super) fn is_covered(&mut self, path: &RelPath, stamp: Stamp) -> bool {
         self.coverage.is_some_and(|(coverage, _)| coverage.covers(stamp.device, stamp.ctime, stamp.size))
             && (self.is_settled(path.parent().unwrap_or_default()) || mutant!("sync_flush_covers_a_moved_directory"))
     }
@@ -171,35 +171,35 @@ fn sync_all_around(
 
 impl<F: FileSystem> Shared<F> {
     /// Returns a flush that knows of the earlier ones.
-    pub(in crate::sync) fn start_flush(&self) -> Flush<'_, F> {
-        Flush { coverage: Some((&self.coverage, self.clock)), ..Flush::new(&self.disk) }
+    pub(super) fn start_flush(&self) -> Flush<'_, F> {
+        Flush { coverage: Some((self.recovery.coverage(), self.clock)), ..Flush::new(&self.disk) }
     }
 
     /// Returns the device of the directory that holds, or held, `path`.
-    pub(in crate::sync) fn device_around(&self, path: &RelPath) -> u64 {
+    pub(super) fn device_around(&self, path: &RelPath) -> u64 {
         let stamp = path.ancestors().find_map(|directory| self.index.get(&directory)?.stamp);
         stamp.map_or(self.index.device(), |stamp| stamp.device)
     }
 
     /// Makes the content of temporary files durable.
-    pub(in crate::sync) fn flush_temps<'a>(&self, temps: impl IntoIterator<Item = &'a RelPath>) -> io::Result<()> {
+    pub(super) fn flush_temps<'a>(&self, temps: impl IntoIterator<Item = &'a RelPath>) -> io::Result<()> {
         let mut flush = Flush::new(&self.disk);
         temps.into_iter().try_for_each(|temp| flush.add_entry(self.index.device(), temp))?;
         flush.finish()?.into_values().next().map_or(Ok(()), Err)
     }
 
     /// Returns true if a power failure could undo something, or if the recovery from it would have doubts.
-    pub(in crate::sync) fn needs_flush(&self) -> bool {
+    pub(super) fn needs_flush(&self) -> bool {
         self.index.has_new_changes()
-            || !self.recovery.is_active() && self.index.flushed_events() != Some(self.history.count())
+            || !self.recovery.is_active() && self.index.flushed_events() != Some(self.journal.history().count())
     }
 
     /// Makes the log and all indexed changes durable, and records that in the index.
-    pub(in crate::sync) fn flush_all(&mut self) -> io::Result<()> {
+    pub(super) fn flush_all(&mut self) -> io::Result<()> {
         if !self.needs_flush() {
             return Ok(());
         }
-        self.log.sync(&self.disk)?;
+        self.journal.flush(&self.disk)?;
         let mut flush = self.start_flush();
         let mut last = (RelPath::root(), self.index.device());
         for (path, stamp) in self.index.unflushed() {
@@ -233,7 +233,7 @@ impl<F: FileSystem> Shared<F> {
         let has_failed = |path: &RelPath| {
             !failures.is_empty() && [path.clone()].into_iter().chain(path.parent()).any(|at| failures.contains_key(&at))
         };
-        if let Err(error) = self.index.mark_flushed(&self.disk, self.history.count(), has_failed) {
+        if let Err(error) = self.index.mark_flushed(&self.disk, self.journal.history().count(), has_failed) {
             self.record_error(RelPath::private("index"), &error);
         }
         Ok(())

@@ -24,7 +24,7 @@ const MAX_WRITE_BYTES: u64 = 2 << 30;
 pub(in crate::sync) struct Coverage(Mutex<BTreeMap<u64, Clock>>);
 
 impl Coverage {
-    pub(super) fn on_flushed(&self, device: u64, began: Clock) {
+    pub(in crate::sync) fn on_flushed(&self, device: u64, began: Clock) {
         self.flushes().insert(device, began);
     }
 
@@ -38,7 +38,7 @@ impl Coverage {
     }
 
     /// A `write` sets the ctime at its start, and can outlast a flush. The margin therefore grows with the `size` of the file.
-    pub(super) fn covers(&self, device: u64, ctime: WallTime, size: u64) -> bool {
+    pub(in crate::sync) fn covers(&self, device: u64, ctime: WallTime, size: u64) -> bool {
         let writing = Duration::from_millis(size.min(MAX_WRITE_BYTES) * 1000 / SLOWEST_WRITE);
         let margin = (TIMESTAMP_GRANULARITY + writing).as_nanos() as i64;
         self.flushes().get(&device).is_some_and(|began| ctime.0 < began.wall.0.saturating_sub(margin))

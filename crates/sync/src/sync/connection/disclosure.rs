@@ -49,7 +49,7 @@ impl Disclosure {
         }
     }
 
-    pub(super) const fn on_refused(&mut self, rules_version: u64) {
+    pub(in crate::sync) const fn on_refused(&mut self, rules_version: u64) {
         self.refused_at = Some((self.is_caught_up(), rules_version));
     }
 

@@ -11,10 +11,10 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use super::log::read_all;
+use super::shared::Shared;
 use crate::folder::FileSystem;
 use crate::merge::{Change, Entry, Recall, RelPath};
-use crate::sync::log::read_all;
-use crate::sync::shared::Shared;
 
 const DIRECTORY: &[u8] = b"reftable";
 const LIST: &[u8] = b"tables.list";
@@ -26,12 +26,12 @@ fn is_in_directory(path: &RelPath) -> bool {
     path.as_bytes().rsplit(|byte| *byte == b'/').nth(1) == Some(DIRECTORY)
 }
 
-pub(in crate::sync) fn is_list(path: &RelPath) -> bool {
+pub(super) fn is_list(path: &RelPath) -> bool {
     path.name() == LIST && is_in_directory(path)
 }
 
 /// Returns the list beside `path`, if `path` may be a table.
-pub(in crate::sync) fn list_of(path: &RelPath) -> Option<RelPath> {
+pub(super) fn list_of(path: &RelPath) -> Option<RelPath> {
     if !is_in_directory(path) || path.name() == LIST {
         return None;
     }
@@ -41,8 +41,8 @@ pub(in crate::sync) fn list_of(path: &RelPath) -> Option<RelPath> {
 impl<F: FileSystem> Shared<F> {
     /// Returns the lists on this disk that have a conflict copy.
     fn diverged_lists(&self) -> impl Iterator<Item = &RelPath> {
-        self.history.tree().conflicts().filter_map(|(copy, of)| {
-            let is_synchronised = self.is_two_way() && is_list(of) && !self.rules.is_ignored(copy, false);
+        self.journal.tree().conflicts().filter_map(|(copy, of)| {
+            let is_synchronised = self.role.is_two_way() && is_list(of) && !self.rules.is_ignored(copy, false);
             (is_synchronised && self.index.get(of).is_some()).then_some(of)
         })
     }
@@ -54,25 +54,25 @@ impl<F: FileSystem> Shared<F> {
             return false;
         }
         let is_in_repository = list.ancestors().nth(1).is_some_and(|repository| path.is_below(&repository));
-        let is_copy = self.history.tree().at(path).is_some_and(|node| node.copy_of.is_some());
+        let is_copy = self.journal.tree().at(path).is_some_and(|node| node.copy_of.is_some());
         is_in_repository && !is_copy && list_of(path).as_ref() != Some(list)
     }
 
     /// Returns true if `path` belongs to a repository whose references differ between the peers, and stays as it is.
-    pub(in crate::sync) fn is_in_diverged_repository(&self, path: &RelPath) -> bool {
+    pub(super) fn is_in_diverged_repository(&self, path: &RelPath) -> bool {
         self.diverged_lists().any(|list| self.stays_with(list, path))
     }
 
     fn is_indexed_as_shown(&self, path: &RelPath) -> bool {
-        let shown = self.history.tree().at(path);
+        let shown = self.journal.tree().at(path);
         self.index.get(path).zip(shown).is_some_and(|(known, node)| known.on_disk.entry.is_alike(&node.entry))
     }
 
     /// If a peer has deleted the table at `path`, but the list on this disk still names it, returns that list.
-    pub(in crate::sync) fn list_that_needs(&self, path: &RelPath) -> Option<RelPath> {
+    pub(super) fn list_that_needs(&self, path: &RelPath) -> Option<RelPath> {
         let list = list_of(path)?;
-        let is_deleted = self.index.get(path).is_some() && self.history.tree().at(path).is_none();
-        if !is_deleted || !self.is_two_way() || self.index.get(&list).is_none() {
+        let is_deleted = self.index.get(path).is_some() && self.journal.tree().at(path).is_none();
+        if !is_deleted || !self.role.is_two_way() || self.index.get(&list).is_none() {
             return None;
         }
         let file = self.disk.open(&list).ok()?;
@@ -86,14 +86,14 @@ impl<F: FileSystem> Shared<F> {
     /// Returns true if `path` is a list that git is about to replace.
     pub(super) fn is_locked_by_git(&self, path: &RelPath) -> bool {
         let has_lock = |directory: RelPath| directory.join(LOCK).is_ok_and(|lock| self.disk.stat(&lock).is_ok());
-        is_list(path) && self.is_two_way() && path.parent().is_some_and(has_lock)
+        is_list(path) && self.role.is_two_way() && path.parent().is_some_and(has_lock)
     }
 
     /// Returns true if `path` is an object in the repository of `list`, and a peer has deleted it.
     fn is_deleted_object(&self, list: &RelPath, path: &RelPath) -> bool {
         let objects = list.ancestors().nth(1).and_then(|repository| repository.join(b"objects").ok());
         objects.is_some_and(|objects| path.is_below(&objects))
-            && self.history.tree().at(path).is_none()
+            && self.journal.tree().at(path).is_none()
             && self.index.get(path).is_some_and(|known| known.content().is_some())
     }
 
@@ -123,7 +123,7 @@ impl<F: FileSystem> Shared<F> {
         self.recall(Recall::Heads(&kept))?;
         let mut changes = Vec::new();
         for (path, entry) in needed {
-            let deletions = self.history.tree().heads(&path);
+            let deletions = self.journal.tree().heads(&path);
             changes.push(Change::new(path, Some(entry), deletions));
         }
         if let Err(error) = self.publish_before_install(changes)? {

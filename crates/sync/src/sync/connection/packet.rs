@@ -5,11 +5,11 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::access::Access;
+use super::agreement::{Mark, Scan};
 use super::message::Message;
 use super::patch::signature_len;
 use crate::folder::MAX_CHUNK;
 use crate::merge::{ChunkId, ContentId, EventId};
-use crate::sync::in_step::agreement::{Mark, Scan};
 use netbelt_protocols::wire::{Wire, WireError, put_sized, take_sized};
 
 const OFFER: EventId = EventId(*b"netbelt sync-peer: patches, zstd");

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::merge::{Author, EventId, History, RelPath, WallTime};
+use super::coverage::Coverage;
+use crate::merge::{EventId, RelPath, WallTime};
 
 /// What the caller of the engine knows about the time before its start, in addition to [`crate::sync::Life`].
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,11 +29,17 @@ pub(in crate::sync) struct Recovery {
     unreadable: BTreeSet<RelPath>,
     /// Paths where the engine does not know which version the user has edited. Such an edit is published, but supersedes no version.
     unknown_base: BTreeSet<RelPath>,
+    coverage: Coverage,
 }
 
 impl Recovery {
     pub(in crate::sync) fn new(was_closed: bool, lost_power: bool, is_copy: bool, past: Past) -> Self {
         Self { is_active: !was_closed || lost_power || is_copy, lost_power, is_copy, past, ..Self::default() }
+    }
+
+    /// Returns the recent flushes, after which a power failure leaves the older files alone.
+    pub(in crate::sync) const fn coverage(&self) -> &Coverage {
+        &self.coverage
     }
 
     /// Returns true if the engine has restarted after a crash and has not completed its first full scan.
@@ -60,11 +67,11 @@ impl Recovery {
         self.may_have_lost_writes() && self.doubtful.as_ref().is_none_or(|paths| paths.contains(path))
     }
 
-    pub(super) fn limit_doubts(&mut self, paths: Option<BTreeSet<RelPath>>) {
+    pub(in crate::sync) fn limit_doubts(&mut self, paths: Option<BTreeSet<RelPath>>) {
         self.doubtful = paths;
     }
 
-    pub(super) fn is_before_boot(&self, time: WallTime) -> bool {
+    pub(in crate::sync) fn is_before_boot(&self, time: WallTime) -> bool {
         self.past.booted_at.is_some_and(|boot| time < boot)
     }
 
@@ -91,7 +98,7 @@ impl Recovery {
         self.doubts(path) || self.is_copy || self.old_base(path).is_some_and(|base| !base.is_empty())
     }
 
-    pub(super) fn old_base(&self, path: &RelPath) -> Option<&[EventId]> {
+    pub(in crate::sync) fn old_base(&self, path: &RelPath) -> Option<&[EventId]> {
         if self.doubts(path) { Some(&[]) } else { self.old_paths.get(path).map(Vec::as_slice) }
     }
 
@@ -120,10 +127,4 @@ impl Recovery {
     pub(in crate::sync) fn is_base_unknown(&self, path: &RelPath) -> bool {
         self.unknown_base.contains(path)
     }
-}
-
-/// Returns true if this device has written events, but none under its current directory id (`author.incarnation`). This happens if the
-/// directory was copied or restored, or if it switched ids because another copy used the same id.
-pub(in crate::sync) fn has_only_other_incarnations(history: &History, author: Author) -> bool {
-    history.tip(author).is_none() && history.events().any(|event| event.author.device == author.device)
 }

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::agreement::{Agreement, Mark};
+use super::barrier::Barriers;
+use super::disclosure::Disclosure;
 use super::message::Message;
 use super::packet::Packet;
 use super::patch::{Guesses, signature};
 use super::window::Window;
 use crate::merge::{ChunkId, ContentId, EventId};
-use crate::sync::in_step::agreement::{Agreement, Mark};
-use crate::sync::in_step::barrier::Barriers;
-use crate::sync::rules::disclosure::Disclosure;
 use netbelt_protocols::protocol::Time;
 
 /// Maximum number of separate event sequences that are recorded as rejected for one peer. The events of an honest device form a single
@@ -28,12 +28,12 @@ pub(in crate::sync) struct Peer {
     /// Short outgoing messages, which are sent before all others.
     pub(in crate::sync) priority_queue: VecDeque<Packet>,
     /// The peer's unanswered requests for small files or chunk lists.
-    pub(super) requests: VecDeque<Request>,
+    pub(in crate::sync) requests: VecDeque<Request>,
     pub(in crate::sync) push_queue: VecDeque<Push>,
     /// The peer's unanswered requests for chunks. These requests are served with the lowest priority.
     /// A request for a patch has a signature.
-    pub(super) chunk_requests: VecDeque<(ContentId, u64, ChunkId, u32, Option<Bytes>)>,
-    pub(super) sends_patches: bool,
+    pub(in crate::sync) chunk_requests: VecDeque<(ContentId, u64, ChunkId, u32, Option<Bytes>)>,
+    pub(in crate::sync) sends_patches: bool,
     /// True once the peer has reported which events it has (`Message::Known`). From then on, new events are forwarded to the peer.
     pub(in crate::sync) has_sent_known: bool,
     /// True while the peer is sending small files on its own initiative. This device need not request them during that time.
@@ -74,7 +74,7 @@ pub(in crate::sync) enum Push {
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Request {
+pub(in crate::sync) enum Request {
     Content(ContentId),
     Manifest { content: ContentId, like: Option<ContentId> },
 }
@@ -118,7 +118,7 @@ impl Peer {
     }
 
     /// Requests a chunk, or a patch to `guesses`, unless the same request is already in flight.
-    pub(super) fn request_chunk(
+    pub(in crate::sync) fn request_chunk(
         &mut self,
         now: Time,
         content: ContentId,
@@ -139,19 +139,19 @@ impl Peer {
     }
 
     /// Closes the request that the peer answered with a patch. Returns `None` if no patch is due.
-    pub(super) fn on_patch(&mut self) -> Option<(ContentId, ChunkId, Guesses)> {
+    pub(in crate::sync) fn on_patch(&mut self) -> Option<(ContentId, ChunkId, Guesses)> {
         let (content, chunk, len, guesses) = self.chunks_in_flight.pop_front()?;
         self.window.on_chunk(self.last_activity, len);
         Some((content, chunk, guesses?))
     }
 
     /// Returns true if a request for a chunk of `len` bytes fits into the window.
-    pub(super) fn has_room(&self, now: Time, len: u64) -> bool {
+    pub(in crate::sync) fn has_room(&self, now: Time, len: u64) -> bool {
         self.chunks_in_flight.is_empty() || self.bytes_in_flight() + len <= self.window.bytes(now)
     }
 
     /// Returns the total size of the chunks that were requested and have not arrived.
-    pub(super) fn bytes_in_flight(&self) -> u64 {
+    pub(in crate::sync) fn bytes_in_flight(&self) -> u64 {
         self.chunks_in_flight.iter().map(|(_, _, len, _)| len).sum()
     }
 
@@ -162,25 +162,25 @@ impl Peer {
     }
 
     /// Restarts the response timeout, because a message has arrived.
-    pub(super) const fn on_message(&mut self, now: Time) {
+    pub(in crate::sync) const fn on_message(&mut self, now: Time) {
         self.last_activity = now;
     }
 
     /// Records that a requested small file or chunk list has arrived.
-    pub(super) fn on_response(&mut self, content: ContentId) {
+    pub(in crate::sync) fn on_response(&mut self, content: ContentId) {
         self.in_flight.remove(&content);
     }
 
     /// Records the arrival of a chunk whose hash is `chunk`. If that is not the expected hash, returns the content id of the chunk's file,
     /// because the peer's copy of that file is damaged.
-    pub(super) fn on_chunk(&mut self, chunk: ChunkId) -> Option<ContentId> {
+    pub(in crate::sync) fn on_chunk(&mut self, chunk: ChunkId) -> Option<ContentId> {
         let (content, asked, len, _) = self.chunks_in_flight.pop_front()?;
         self.window.on_chunk(self.last_activity, len);
         (asked != chunk).then_some(content)
     }
 
     /// Closes the request that the peer answered with `Message::Lacking`.
-    pub(super) fn on_lacking(&mut self, content: ContentId) {
+    pub(in crate::sync) fn on_lacking(&mut self, content: ContentId) {
         if self.chunks_in_flight.front().is_some_and(|(of, ..)| *of == content) {
             self.chunks_in_flight.pop_front();
         } else {
@@ -189,7 +189,7 @@ impl Peer {
     }
 
     /// Records that the peer lacks this content or has a damaged copy.
-    pub(super) fn mark_lacking(&mut self, content: ContentId) {
+    pub(in crate::sync) fn mark_lacking(&mut self, content: ContentId) {
         self.lacks.insert(content);
     }
 
@@ -198,7 +198,7 @@ impl Peer {
     }
 
     /// Returns true unless an earlier request to this peer for the content failed or timed out.
-    pub(super) fn may_send(&self, content: &ContentId) -> bool {
+    pub(in crate::sync) fn may_send(&self, content: &ContentId) -> bool {
         !self.lacks.contains(content) && !self.timed_out.contains(content)
     }
 
@@ -209,13 +209,13 @@ impl Peer {
     }
 
     /// Returns true if the peer owes a message, and has sent nothing for `RESPONSE_TIMEOUT`.
-    pub(super) fn is_late(&self, now: Time) -> bool {
+    pub(in crate::sync) fn is_late(&self, now: Time) -> bool {
         let has_nothing_open = self.in_flight.is_empty() && self.chunks_in_flight.is_empty() && !self.contents_follow;
         now >= self.last_activity + RESPONSE_TIMEOUT && !has_nothing_open
     }
 
     /// Marks the open requests as timed out if the peer is late. Returns true in that case.
-    pub(super) fn check_timeout(&mut self, now: Time) -> bool {
+    pub(in crate::sync) fn check_timeout(&mut self, now: Time) -> bool {
         let is_late = self.is_late(now);
         if is_late {
             self.contents_follow = false;
@@ -227,7 +227,7 @@ impl Peer {
 
     /// Records that this device has rejected a batch of events from the peer. Returns false if the rejected events of this peer then form
     /// more than `MAX_REJECTED_CHAINS` separate sequences.
-    pub(super) fn record_rejected(&mut self, before: Option<EventId>, end: EventId) -> bool {
+    pub(in crate::sync) fn record_rejected(&mut self, before: Option<EventId>, end: EventId) -> bool {
         if let Some((_, last)) = self.rejected_chains.iter_mut().find(|(_, last)| before == Some(*last)) {
             *last = end;
         } else if !self.rejected_chains.iter().any(|(_, last)| *last == end) {

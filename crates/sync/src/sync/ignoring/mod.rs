@@ -2,17 +2,21 @@
 //!
 //! A file that becomes ignored is not deleted or changed on any peer. Its index entry becomes *dormant*, so that the engine still knows
 //! which version the user has edited if the rule ends.
+//!
+//! `withholding` keeps their contents away from peers.
+
+pub(super) mod withholding;
 
 use std::io;
 
-use super::Editor;
+use super::Engine;
+use super::index::{IndexEntry, Stamp};
+use super::leftovers::may_be_lost;
+use super::reftable;
+use super::rules::Editor;
+use super::shared::Shared;
 use crate::folder::{FileSystem, IgnoreRules, is_in_repository};
 use crate::merge::{Change, DeviceId, Entry, EventId, OnDisk, PRIVATE, Recall, RelPath};
-use crate::sync::Engine;
-use crate::sync::index::{IndexEntry, Stamp};
-use crate::sync::install::reftable;
-use crate::sync::recovery::leftovers::may_be_lost;
-use crate::sync::shared::Shared;
 
 const REPOSITORY_CONFLICT: &str = "git ran on two peers, so the next commit may undo work. Add --ignore .git or delete this copy, \
                                    and then check git log and run git reset on both";
@@ -21,24 +25,24 @@ const REFTABLE_CONFLICT: &str = "git ran on two peers, so each keeps its own bra
 
 impl<F: FileSystem> Shared<F> {
     /// Returns true if the path must not be scanned or written, because it is ignored or its rules are unknown.
-    pub(in crate::sync) fn is_excluded(&mut self, path: &RelPath, is_directory: bool) -> bool {
+    pub(super) fn is_excluded(&mut self, path: &RelPath, is_directory: bool) -> bool {
         self.rules.skips(path, is_directory)
             || self.rules.is_paused(path)
             || is_directory && self.is_lost_and_found(path)
     }
 
     /// Returns true for a new path that the only peer ignores, and that is in the way of no change.
-    pub(in crate::sync) fn is_left_for_later(&mut self, path: &RelPath, is_directory: bool) -> bool {
-        self.mirror_rules.of_sole().is_some_and(|rules| {
+    pub(super) fn is_left_for_later(&mut self, path: &RelPath, is_directory: bool) -> bool {
+        self.role.mirror_rules().of_sole().is_some_and(|rules| {
             self.index.get(path).is_none()
-                && self.history.tree().at(path).is_none()
+                && self.journal.tree().at(path).is_none()
                 && rules.ignores(&self.disk, path, is_directory)
-                && !path.ancestors().any(|at| self.todo.is_wanted(&at) && !self.index.matches(self.history.tree(), &at))
+                && !path.ancestors().any(|at| self.todo.is_wanted(&at) && !self.index.matches(self.journal.tree(), &at))
         })
     }
 
     /// Drops the unpublished changes that the rules exclude. Reads the rules first, because the watcher may not have reported them yet.
-    pub(in crate::sync) fn drop_excluded_changes(&mut self) {
+    pub(super) fn drop_excluded_changes(&mut self) {
         self.rules.touch_top();
         let mut last = None;
         for parent in self.todo.unpublished().keys().filter_map(RelPath::parent) {
@@ -57,7 +61,7 @@ impl<F: FileSystem> Shared<F> {
 
     /// Ends the wait for the first peer if this directory has no files that the peer's rules could cover. Call this when contents arrive.
     /// They belong to the peer's newest events, so they can be written while the peer is still scanning.
-    pub(in crate::sync) fn stop_waiting_if_empty(&mut self) {
+    pub(super) fn stop_waiting_if_empty(&mut self) {
         if self.rules.waits_for_first_peer()
             && !self.recovery.is_copy()
             && self.disk.names(&RelPath::root()).is_ok_and(|names| names.iter().all(|name| **name == *PRIVATE))
@@ -68,9 +72,9 @@ impl<F: FileSystem> Shared<F> {
     }
 
     /// Call this before another version takes `path`. If the path's dormant version has lost a conflict, its entry moves to the copy.
-    pub(in crate::sync) fn pass_on_dormant(&mut self, path: &RelPath) {
+    pub(super) fn pass_on_dormant(&mut self, path: &RelPath) {
         let Some(known) = self.index.dormant(path).cloned() else { return };
-        let tree = self.history.tree();
+        let tree = self.journal.tree();
         let is_its_copy = |(copy, of): &(&RelPath, &RelPath)| {
             *of == path && tree.at(copy).is_some_and(|node| node.entry.is_alike(&known.on_disk.entry))
         };
@@ -80,14 +84,14 @@ impl<F: FileSystem> Shared<F> {
     }
 
     /// Queues the removal of the directories above `path` that a peer has deleted, and that only ignored files have kept here.
-    pub(in crate::sync) fn retry_deleted_parents(&mut self, path: &RelPath) {
-        let is_left = |at: &RelPath| self.index.get(at).is_some() && self.history.tree().at(at).is_none();
+    pub(super) fn retry_deleted_parents(&mut self, path: &RelPath) {
+        let is_left = |at: &RelPath| self.index.get(at).is_some() && self.journal.tree().at(at).is_none();
         self.todo.want_all(path.ancestors().filter(is_left));
     }
 
     /// Removes the dormant entries whose files a power failure may have changed. No scan has checked them, so a later edit must not count as
     /// one of their versions.
-    pub(in crate::sync) fn drop_doubtful_dormant(&mut self) {
+    pub(super) fn drop_doubtful_dormant(&mut self) {
         let is_doubtful = |(path, known): &(&RelPath, &IndexEntry)| {
             let is_intact =
                 self.disk.find(path).is_ok_and(|stat| stat.is_some_and(|stat| Some(Stamp::of(&stat)) == known.stamp));
@@ -98,11 +102,11 @@ impl<F: FileSystem> Shared<F> {
     }
 
     /// Creates dormant entries for the ignored files that this directory once had. Earlier releases kept no such entries.
-    pub(in crate::sync) fn adopt_ignored(&mut self) {
+    pub(super) fn adopt_ignored(&mut self) {
         if !self.rules.is_first_start() {
             return;
         }
-        let tree = self.history.tree();
+        let tree = self.journal.tree();
         for (path, node) in tree.iter() {
             let Entry::File { content, size, mtime, mode } = node.entry else { continue };
             if self.index.get(path).or(self.index.dormant(path)).is_some() || !self.rules.is_ignored(path, false) {
@@ -113,9 +117,11 @@ impl<F: FileSystem> Shared<F> {
             // A stamp with another mode would hide that difference from the scan.
             let stat = stat.filter(|stat| {
                 Stamp::of(stat).mode == mode
-                    || !self.modes.are_kept(&self.disk, stat.device, || path.parent().unwrap_or_default())
+                    || !self.scan.keeps_modes(&self.disk, stat.device, || path.parent().unwrap_or_default())
             });
-            let is_own = |id: &EventId| self.history.get(id).is_some_and(|event| event.author == self.author);
+            let is_own = |id: &EventId| {
+                self.journal.history().get(id).is_some_and(|event| event.author == self.journal.author())
+            };
             if stat.is_some() || base.iter().all(is_own) && matches!(self.is_local(content, size), Ok(false)) {
                 let (on_disk, stamp) = (OnDisk { entry: node.entry.clone(), base }, stat.as_ref().map(Stamp::of));
                 self.index.adopt_dormant(path.clone(), on_disk, stamp);
@@ -132,7 +138,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Sets the rules for the next connection of `mirror`. `is_sole` is true if the engine was started for that connection.
     pub(crate) fn expect_mirror(&mut self, mirror: DeviceId, lines: Vec<String>, is_sole: bool) {
-        self.shared.mirror_rules.announce(mirror, lines, is_sole);
+        self.shared.role.mirror_rules().announce(mirror, lines, is_sole);
     }
 
     /// Returns the rules in force, and a number that grows when they change.
@@ -143,8 +149,8 @@ impl<F: FileSystem> Engine<F> {
     /// Returns the conflict copies inside a synchronised `.git`, each with advice. On a mirror, they are files like any other.
     pub(crate) fn repository_conflicts(&self) -> impl Iterator<Item = (&RelPath, &str)> {
         let shared = &self.shared;
-        shared.history.tree().conflicts().filter_map(|(copy, of)| {
-            if !shared.is_two_way() || shared.rules.is_ignored(copy, false) {
+        shared.journal.tree().conflicts().filter_map(|(copy, of)| {
+            if !shared.role.is_two_way() || shared.rules.is_ignored(copy, false) {
                 None
             } else if reftable::is_list(of) {
                 Some((copy, REFTABLE_CONFLICT))
@@ -157,13 +163,13 @@ impl<F: FileSystem> Engine<F> {
     /// Notifies the engine that a peer will probably connect soon. A new directory then waits for that peer's rules before it publishes.
     /// A copy waits too, because the peer's events may show that its files are no new changes.
     pub fn expect_peer(&mut self) {
-        if self.shared.history.count() == 0 || self.shared.recovery.is_copy() {
+        if self.shared.journal.history().count() == 0 || self.shared.recovery.is_copy() {
             self.shared.rules.wait_for_first_peer(self.shared.clock.now);
         }
     }
 
     /// Brings the rules up to date, and applies their changes.
-    pub(in crate::sync) fn follow_rules(&mut self) -> io::Result<()> {
+    pub(super) fn follow_rules(&mut self) -> io::Result<()> {
         let (now, is_watched, shared) = (self.shared.clock.now, self.unwatched().is_empty(), &mut self.shared);
         let has_events = shared.peers.values().any(|peer| peer.disclosure.is_caught_up());
         shared.rules.check_first_peer(now, !shared.peers.is_empty(), has_events);
@@ -173,17 +179,18 @@ impl<F: FileSystem> Engine<F> {
         let is_undecided = |path: &RelPath| {
             shared.todo.has_check(path)
                 || shared.todo.unpublished().contains_key(path)
-                || shared.guard.is_held(path)
+                || shared.scan.guard().is_held(path)
                 || self.scanner.missing.contains(path)
         };
-        shared.rules.expire(&shared.disk, &shared.history, now, is_undecided);
+        shared.rules.expire(&shared.disk, shared.journal.history(), now, is_undecided);
         while let Some(directory) = self.shared.rules.take_changed() {
             self.is_idle = false;
             self.scanner.unchanged.clear(); // the walk had other rules
             self.hide_ignored(&directory);
             self.wake_dormant(&directory);
             self.retire_finder_files()?;
-            let Shared { history, index, todo, rules, .. } = &mut self.shared;
+            let Shared { journal, index, todo, rules, .. } = &mut self.shared;
+            let history = journal.history();
             for (path, _) in history.tree().below(&directory).filter(|(path, _)| index.get(path).is_none()) {
                 rules.touch(path, Editor::User);
                 todo.wake(path);
@@ -205,7 +212,8 @@ impl<F: FileSystem> Engine<F> {
     }
 
     fn hide_ignored(&mut self, directory: &RelPath) {
-        let Shared { index, rules, troubles, guard, todo, disk, .. } = &mut self.shared;
+        let Shared { index, rules, troubles, scan, todo, disk, .. } = &mut self.shared;
+        let guard = scan.guard_mut();
         let is_ignored =
             |(path, known): &(&RelPath, &IndexEntry)| rules.is_ignored(path, known.on_disk.entry.is_directory());
         let ignored: Vec<_> = index.range(directory).filter(is_ignored).map(|(path, _)| path.clone()).collect();
@@ -227,7 +235,8 @@ impl<F: FileSystem> Engine<F> {
 
     /// Takes each ignored `.DS_Store` out of the tree, where it would bring its directory back after a rename.
     fn retire_finder_files(&mut self) -> io::Result<()> {
-        let Shared { history, index, rules, .. } = &self.shared;
+        let Shared { journal, index, rules, .. } = &self.shared;
+        let history = journal.history();
         let is_it = |path: &&RelPath| {
             path.name().starts_with(b".DS_Store")
                 && history.tree().at(path).is_some()
@@ -243,7 +252,8 @@ impl<F: FileSystem> Engine<F> {
 
     /// Indexes the files whose rule has ended. A missing one stays dormant, and is fetched instead of being treated as deleted.
     fn wake_dormant(&mut self, directory: &RelPath) {
-        let Shared { index, rules, disk, history, todo, clock, .. } = &mut self.shared;
+        let Shared { index, rules, disk, journal, todo, clock, .. } = &mut self.shared;
+        let history = journal.history();
         let is_back = |(path, known): &(&RelPath, &IndexEntry)| {
             path.is_below(directory) && !rules.is_ignored(path, known.on_disk.entry.is_directory())
         };
@@ -263,8 +273,8 @@ impl<F: FileSystem> Engine<F> {
 
     /// Publishes the deletion of each version that the user deleted here while it was ignored, and that no peer can send either. Returns
     /// true if there was one. Call this only while all trusted peers are connected and idle.
-    pub(in crate::sync) fn drop_lost_versions(&mut self) -> io::Result<bool> {
-        let (tree, index) = (self.shared.history.tree(), &self.shared.index);
+    pub(super) fn drop_lost_versions(&mut self) -> io::Result<bool> {
+        let (tree, index) = (self.shared.journal.tree(), &self.shared.index);
         let tombstone = |path: &RelPath| {
             let node = tree.at(path)?;
             let is_it =

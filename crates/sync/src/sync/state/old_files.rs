@@ -13,7 +13,7 @@ const FEW_BYTES: u64 = 1 << 20;
 
 pub(in crate::sync) struct OldFiles {
     /// The start of the first scan.
-    pub(super) began: WallTime,
+    began: WallTime,
     /// The inodes of the old files that have a new date.
     edited: BTreeSet<u64>,
     /// The bytes that were read in files from before the run, and in new files that were written during it.
@@ -26,8 +26,12 @@ impl OldFiles {
         Self { began, edited: BTreeSet::new(), earlier_bytes: 0, later_bytes: 0 }
     }
 
+    pub(in crate::sync) const fn began(&self) -> WallTime {
+        self.began
+    }
+
     /// Call this for each changed file, before the change is indexed.
-    pub(super) fn note(&mut self, index: &Index<impl FileSystem>, path: &RelPath, found: &Stat) {
+    pub(in crate::sync) fn note(&mut self, index: &Index<impl FileSystem>, path: &RelPath, found: &Stat) {
         if self.edited.len() < MAX_EDITED
             && found.mtime >= self.began
             && index.with_inode(found.inode).chain([path]).any(|at| self.was_old(index, at))
@@ -37,11 +41,11 @@ impl OldFiles {
     }
 
     /// Returns true if the file with this inode and date is old.
-    pub(super) fn contains(&self, inode: u64, mtime: WallTime) -> bool {
+    pub(in crate::sync) fn contains(&self, inode: u64, mtime: WallTime) -> bool {
         mtime < self.began || self.edited.contains(&inode)
     }
 
-    pub(super) const fn weigh(&mut self, stamp: &Stamp, is_new: bool) {
+    pub(in crate::sync) const fn weigh(&mut self, stamp: &Stamp, is_new: bool) {
         if stamp.ctime.0 < self.began.0 {
             self.earlier_bytes = self.earlier_bytes.saturating_add(stamp.size);
         } else if is_new {
@@ -49,7 +53,7 @@ impl OldFiles {
         }
     }
 
-    pub(super) fn are_outweighed(&self) -> bool {
+    pub(in crate::sync) fn are_outweighed(&self) -> bool {
         self.later_bytes > self.earlier_bytes.max(FEW_BYTES)
     }
 
