@@ -76,7 +76,7 @@ row() {
     case $mutant in
         merge_* | plan_*) unit=netbelt_sync tests=merge:: storms=storms seeds='' ;;
         sync_backup_*) unit=netbelt_sync tests=backup:: storms=storms seeds='' ;;
-        sync_*) unit=netbelt_sync tests=sync:: storms=storms seeds='' ;;
+        sync_*) unit=netbelt_sync tests=engine:: storms=storms seeds='' ;;
         refused_after_proposal) unit=netbelt_node tests=raft::api:: storms='' seeds='' ;;
         watch_*) unit=netbelt_node tests=watch:: storms='' seeds='' ;;
         txn_* | history_* | compaction_* | lease_* | lock_* | follower_answers_* | commit_not_announced* | lost_write_*)

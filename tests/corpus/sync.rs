@@ -10,6 +10,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 use bytes::{Bytes, BytesMut};
 use ed25519_dalek::{Signer, SigningKey};
+use netbelt_sync::engine::Message;
+use netbelt_sync::engine::fuzzing::{check_packets, compact_index, is_checkpoint, paths_in_records};
 use netbelt_sync::folder::{FileSystem, MAX_CHUNK, Manifest};
 use netbelt_sync::merge::fuzzing::{read_event, write_event};
 use netbelt_sync::merge::{
@@ -17,8 +19,6 @@ use netbelt_sync::merge::{
     batches,
 };
 use netbelt_sync::sim::disk::{Quirks, SimDisk};
-use netbelt_sync::sync::Message;
-use netbelt_sync::sync::fuzzing::{check_packets, compact_index, is_checkpoint, paths_in_records};
 use netbelt_wire::Wire;
 
 /// Checks that a decoded message respects the limits, and that it has only one encoding, apart from the compression of batches.

@@ -1,7 +1,7 @@
 //! The errors of `sync-peer`.
 
+use netbelt_sync::engine::LogError;
 use netbelt_sync::peer::Error;
-use netbelt_sync::sync::LogError;
 
 use crate::command::{Code, Failure, Kind};
 

@@ -3,11 +3,11 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use netbelt_sync::peer::engine::Event;
+use netbelt_sync::engine::Notice;
+use netbelt_sync::peer::engine_thread::Event;
 use netbelt_sync::peer::paths::path_event;
 use netbelt_sync::peer::status::{Progress, held_deletions};
 use netbelt_sync::peer::with::{BackupEvent, BackupJob, BackupRun, Target};
-use netbelt_sync::sync::Notice;
 use serde_json::json;
 use tokio::time::Instant;
 

@@ -1,6 +1,6 @@
 //! `sync-peer run --send-only`.
 
-use netbelt_sync::peer::engine::Event;
+use netbelt_sync::peer::engine_thread::Event;
 use netbelt_sync::peer::home::Home;
 use netbelt_sync::peer::status::Amount;
 use netbelt_sync::peer::with::{Continuous, Ending, Observer, Partner};

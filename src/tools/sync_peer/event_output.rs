@@ -1,6 +1,6 @@
 //! Prints synchronisation events as log lines or as JSON.
 
-use netbelt_sync::peer::engine::Event;
+use netbelt_sync::peer::engine_thread::Event;
 use netbelt_sync::peer::paths::{path_event, put_path};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -8,8 +8,8 @@ use tokio_util::sync::CancellationToken;
 use super::first_meeting::warn_always;
 use super::tally::Tally;
 use crate::command::{Failure, Output, escape};
+use crate::engine::Notice;
 use crate::merge::DeviceId;
-use crate::sync::Notice;
 use crate::tools::counted;
 
 /// Maximum number of file changes that are logged at info level. The limit exists because a first synchronisation can have thousands of

@@ -17,7 +17,7 @@ use super::first_meeting::warn_always;
 use super::source::Keeper;
 use super::temporary_engine::request_or_run;
 use crate::command::{Failure, OrFail, Output};
-use crate::sync::Keep;
+use crate::engine::Keep;
 use crate::tools::counted;
 use crate::tools::remedies::of_sync;
 

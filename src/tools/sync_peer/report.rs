@@ -17,9 +17,9 @@ use serde_json::json;
 use super::backups;
 use super::progress::Bar;
 use crate::command::{Failure, Kind, Output, escape};
+use crate::engine;
 use crate::folder::IgnoreRules;
 use crate::merge::RelPath;
-use crate::sync;
 use crate::tools::counted;
 use crate::tools::remedies::of_sync;
 
@@ -59,7 +59,7 @@ impl Holdings {
         let history = home.read_log(false)?;
         let disk = home.disk()?;
         let tree = history.tree();
-        let log_bytes = sync::log_bytes(&disk).map_err(home.read_error())?;
+        let log_bytes = engine::log_bytes(&disk).map_err(home.read_error())?;
         let mut holdings = Self { conflicts: tree.conflicts().count(), log_bytes, ..Self::default() };
         for size in tree.iter().filter_map(|(_, node)| size_of(&node.entry)) {
             holdings.all.add_file(size);

@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use netbelt_sync::peer::engine::Config;
+use netbelt_sync::engine::{Copies, Keep};
+use netbelt_sync::peer::engine_thread::Config;
 use netbelt_sync::peer::home::Home;
-use netbelt_sync::sync::{Copies, Keep};
 use tokio_util::sync::CancellationToken;
 
 use super::args::Run;

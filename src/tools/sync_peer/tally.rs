@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use netbelt_sync::peer::engine::Event;
+use netbelt_sync::peer::engine_thread::Event;
 
+use crate::engine::Notice;
 use crate::merge::{Batch, RelPath};
-use crate::sync::Notice;
 use crate::tools::counted;
 
 /// Counts on the thread of the engine. Clones share the counts.

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::event_output::EventPrinter;
 use super::setup;
-use crate::sync::Keep;
+use crate::engine::Keep;
 
 /// A temporary engine keeps old versions within `keep`.
 pub(super) async fn request_or_run(home: &Home, request: Request, keep: Keep) -> Result<Value, Error> {

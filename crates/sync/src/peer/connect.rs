@@ -20,16 +20,16 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::engine::{Config, Input, Outbox};
+use super::engine_thread::{Config, Input, Outbox};
 use super::error::Error;
 use super::framing::Framing;
 use super::home::Home;
 use super::inbox::{self, Inbox};
 use super::rate::RateLimiter;
 use super::roaming::{Network, NetworkChange};
+use crate::engine::{Bundle, Packet};
 use crate::merge::DeviceId;
 use crate::peer::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
-use crate::sync::{Bundle, Packet};
 use netbelt_base::backoff::Backoff;
 use netbelt_base::tcp;
 

@@ -24,7 +24,7 @@ use tokio::sync::{Semaphore, SetOnce, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::connect::Connections;
-use super::engine::Input;
+use super::engine_thread::Input;
 use super::error::{Error, Obstacle};
 use super::home::{self, Home};
 use super::request::{Request, Response};

@@ -4,8 +4,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use crate::engine::LogError;
 use crate::merge::{DeviceId, RelPath};
-use crate::sync::LogError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

@@ -13,7 +13,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::timeout;
 
-use crate::sync::MAX_MESSAGE;
+use crate::engine::MAX_MESSAGE;
 use netbelt_base::noise::{Noise, SessionError};
 use netbelt_protocols::wire::{Wire, envelope};
 

@@ -4,19 +4,19 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::pace::Pace;
+use super::duty_cycle::DutyCycle;
 
 const TRIM_DELAY: Duration = Duration::from_millis(500);
 
 pub(super) struct Heap {
     trim_at: Option<Instant>,
-    pace: Pace,
+    duty_cycle: DutyCycle,
 }
 
 impl Heap {
     pub(super) fn new() -> Self {
         netbelt_heap::trim_thread();
-        Self { trim_at: None, pace: Pace::default() }
+        Self { trim_at: None, duty_cycle: DutyCycle::default() }
     }
 
     /// Returns when to call this again.
@@ -29,7 +29,7 @@ impl Heap {
                 netbelt_heap::trim();
                 netbelt_heap::trim_thread();
             };
-            self.trim_at = self.pace.run(trim).err();
+            self.trim_at = self.duty_cycle.run(trim).err();
         }
         self.trim_at
     }

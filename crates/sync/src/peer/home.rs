@@ -17,9 +17,9 @@ use serde::{Deserialize, Serialize};
 use super::boot::{boot_mark, boot_time, is_this_boot};
 use super::error::{Error, cannot, no_randomness};
 use crate::backup::catalog::{DIRECTORIES, Ending, Head, Records};
+use crate::engine::{self, Access, Keep, Life, LogError, Past};
 use crate::folder::{Disk, IgnoreRules, is_absent, is_full, reserve};
 use crate::merge::{DeviceId, History};
-use crate::sync::{self, Access, Keep, Life, LogError, Past};
 use netbelt_base::atomic_file::AtomicFile;
 use netbelt_base::file_lock::LockedFile;
 use netbelt_os::folder::{give_new_file, open_or_create};
@@ -243,7 +243,7 @@ impl Home {
     /// Reads the event log, even while another process appends to it. Verifies every signature if `is_strict` is true.
     pub fn read_log(&self, is_strict: bool) -> Result<History, Error> {
         let disk = Disk::open(&self.base).map_err(LogError::Disk);
-        disk.and_then(|disk| sync::read_log(&disk, is_strict)).map_err(|error| self.log_error(error))
+        disk.and_then(|disk| engine::read_log(&disk, is_strict)).map_err(|error| self.log_error(error))
     }
 
     pub(super) fn log_error(&self, source: LogError) -> Error {

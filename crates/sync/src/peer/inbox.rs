@@ -11,9 +11,9 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep_until};
 
-use super::engine::Input;
+use super::engine_thread::Input;
+use crate::engine::{Message, Packet};
 use crate::merge::DeviceId;
-use crate::sync::{Message, Packet};
 
 /// Maximum total size of the received packets that the engine has not processed yet. It holds the window of a download.
 pub(super) const MAX_BYTES: usize = 10 << 20;

@@ -1,13 +1,13 @@
 //! A peer: the engine on a real directory, with its threads, its connections and its control socket.
 //!
-//! - `home` has the files in `.sync`. `worker` starts the threads of `engine` and `watch`.
+//! - `home` has the files in `.sync`. `worker` starts the threads of `engine_thread` and `watch`.
 //! - `connect`, `discover`, `roaming` and `rate` connect trusted peers, and `pair` establishes the trust.
 //! - `beacon`, `noise` and `pairing` have the announcements, the handshake and the exchange of a code that they use.
 //! - `with` sets up and connects a peer through ssh.
 //! - `backup` has the state of a backup's link, its limits and its runs.
 //! - `at_rest` finds out without an engine that two directories are in sync.
 //! - `add_rules` stores the rules of options, and `exclusions` translates those of restic and rsync.
-//! - `calendar` protects the old versions from a wrong clock.
+//! - `trusted_clock` protects the old versions from a wrong clock.
 //! - `control` carries a `request` from another process, and returns the `status`.
 //! - `survey` describes a directory without changing it, and `compare` predicts the synchronisation of two.
 //! - `past`, `preview`, `trace` and `verify` read the log.
@@ -18,7 +18,6 @@ mod at_rest;
 pub mod backup;
 pub mod beacon;
 mod boot;
-mod calendar;
 pub mod changes;
 mod clock;
 pub mod compare;
@@ -26,7 +25,8 @@ pub mod connect;
 pub mod control;
 pub mod device_names;
 pub mod discover;
-pub mod engine;
+mod duty_cycle;
+pub mod engine_thread;
 mod error;
 pub mod exclusions;
 mod framing;
@@ -36,7 +36,6 @@ mod inbox;
 mod last_in_sync;
 pub mod lines;
 pub mod noise;
-mod pace;
 pub mod pair;
 pub mod pairing;
 pub mod past;
@@ -50,6 +49,7 @@ mod socket_path;
 pub mod status;
 mod survey;
 pub mod trace;
+mod trusted_clock;
 pub mod verify;
 mod watch;
 pub mod with;

@@ -12,9 +12,9 @@ use super::device_names::{format_time, short_id};
 use super::error::Error;
 use super::paths::{path_event, path_of};
 use super::status::SyncStatus;
+use crate::engine::{EarlierChanges, Engine, Keep, Notice};
 use crate::folder::{Disk, IgnoreRules};
 use crate::merge::{ContentId, Entry, Event, EventId, History, Moment, RelPath, WallTime};
-use crate::sync::{EarlierChanges, Engine, Keep, Notice};
 
 /// The reason why a restore leaves a file as it is.
 pub(super) const OTHER_RULES: &str =

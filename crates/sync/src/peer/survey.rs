@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::error::{Error, cannot};
 use super::home::Home;
+use crate::engine::{Indexed, read_index};
 use crate::folder::{Disk, FileHasher, FileSystem, IgnoreRules, Kind, Listing, Manifest, Stat, is_left_behind};
 use crate::merge::{Author, ContentId, Entry, EventId, History, RelPath, WallTime};
-use crate::sync::{Indexed, read_index};
 
 /// Stands for the content of a file that was not read.
 pub(super) const UNREAD: ContentId = ContentId([0; 32]);

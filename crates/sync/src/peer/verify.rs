@@ -14,9 +14,9 @@ use super::status::Amount;
 use crate::backup::catalog::Ending;
 use crate::backup::reader::Reader;
 use crate::backup::reader::check::Difference;
+use crate::engine::{Present, read_index};
 use crate::folder::{Disk, FileHasher, FileSystem, IgnoreRules, Kind as Is, Manifest, Stat, is_absent, is_left_behind};
 use crate::merge::{Entry, PRIVATE, RelPath, Tree};
-use crate::sync::{Present, read_index};
 
 /// Tolerance for modification times, in nanoseconds. The coarsest file systems have a resolution of two seconds.
 const MTIME_TOLERANCE: u64 = 2_000_000_000;

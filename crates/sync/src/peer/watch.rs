@@ -10,7 +10,7 @@ use rustix::io::Errno;
 use tokio::time::Instant;
 
 use super::clock::wall_time;
-use super::engine::Input;
+use super::engine_thread::Input;
 use super::rules_channel::RulesReceiver;
 use crate::folder::{Change, Disk, IgnoreRules, Store, Watcher};
 use crate::merge::RelPath;

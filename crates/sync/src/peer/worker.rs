@@ -15,17 +15,17 @@ use super::add_rules::{pin, review_standby};
 use super::at_rest;
 use super::connect::Connections;
 use super::control;
-use super::engine::{self, Config, Event, Input};
+use super::engine_thread::{self, Config, Event, Input};
 use super::error::Error;
 use super::home::{DirLock, Home, Start};
 use super::rate::RateLimiter;
 use super::request::Request;
 use super::rules_channel::{RulesReceiver, rules_channel};
 use super::status::SyncStatus;
+use crate::engine::{Copies, Engine, LogError, Role, Walk};
 use crate::folder::{is_full, reserve};
 use crate::merge::DeviceId;
 use crate::peer::noise::End;
-use crate::sync::{Copies, Engine, LogError, Role, Walk};
 use netbelt_base::tcp;
 use netbelt_base::threads;
 
@@ -134,7 +134,7 @@ impl Worker {
             let mut freed_last = None;
             let open = |disk| {
                 let role = if receives_only { Role::mirror() } else { Role::peer() };
-                Engine::open(disk, own.key.clone(), role, life, past, engine::clock(epoch), true)
+                Engine::open(disk, own.key.clone(), role, life, past, engine_thread::clock(epoch), true)
             };
             let opened = open(disk).or_else(|error| match (&error, own.disk()) {
                 (LogError::Disk(cause), Ok(disk)) if is_full(cause) && reserve::release(&disk) => open(disk),
@@ -154,7 +154,7 @@ impl Worker {
                 let was_compared = walk.is_some();
                 drop(walk); // the run needs the memory
                 let status = |now| drop(status_sender.send_replace(now));
-                engine::run(&own, (engine, to_watcher), epoch, config, &inbox, &mut on_event, status)?;
+                engine_thread::run(&own, (engine, to_watcher), epoch, config, &inbox, &mut on_event, status)?;
                 if was_compared && config.expects_peer {
                     at_rest::record(&own, engine, config.keep, config.copies);
                 }
@@ -268,7 +268,7 @@ pub async fn wait_until_all_blocked(mut status_receiver: watch::Receiver<SyncSta
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sync::Keep;
+    use crate::engine::Keep;
 
     #[tokio::test]
     async fn status_after_close_has_the_last_skipped_paths() {

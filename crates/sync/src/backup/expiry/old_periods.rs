@@ -10,9 +10,9 @@ use serde::Deserialize;
 use super::retention::Periods;
 use super::timeline::{Occasion, OldRun, Period, Timeline};
 use crate::backup::catalog::{Records, read_whole};
+use crate::engine::ROUNDING;
 use crate::folder::{FileSystem, is_absent};
 use crate::merge::{RelPath, WallTime};
-use crate::sync::ROUNDING;
 
 /// A converted backup has this file for as long as it has old runs.
 pub(super) const OLD_LOG: &str = "events.jsonl";

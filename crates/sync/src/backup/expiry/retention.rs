@@ -1,6 +1,6 @@
 //! The limits of a backup, and the result of applying them.
 
-use crate::sync::Keep;
+use crate::engine::Keep;
 
 #[derive(Clone, Copy)]
 pub struct Retention {

@@ -20,9 +20,9 @@ use super::timeline::Occasion;
 use super::warning::Warning;
 use crate::backup::catalog::{Check, Ending, Head, Line, Packs, Records, Trees, make_directories};
 use crate::backup::old_items::{self, OldItems};
+use crate::engine::Keep;
 use crate::folder::{BackupDisk, FileSystem, Kind, is_absent, is_full, reserve, store};
 use crate::merge::{ContentId, RelPath};
-use crate::sync::Keep;
 use netbelt_protocols::mutant;
 
 /// A full disk frees this much more than is missing.

@@ -11,12 +11,12 @@ use crate::backup::catalog::{
     Body, DIRECTORIES, Ending, Entry, Head, Line, Next, Packs, Record, Records, Report, Root, Trees, make_directories,
 };
 use crate::backup::reader::Reader;
+use crate::engine::Keep;
 use crate::folder::store::{CHUNKS, FILES, MANIFESTS, item_path};
 use crate::folder::testing::{manifest, random};
 use crate::folder::{BackupDisk, Disk, Store, WHOLE, content_of};
 use crate::merge::{ContentId, RelPath, WallTime};
 use crate::sim::net::path;
-use crate::sync::Keep;
 
 struct Backup {
     dir: tempfile::TempDir,

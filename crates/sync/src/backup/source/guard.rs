@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::sync::Keep;
+use crate::engine::Keep;
 
 /// The least number of files in a mass deletion.
 const MANY: usize = 10;

@@ -23,10 +23,10 @@ use crate::backup::catalog::{Entry, Report};
 use crate::backup::destination::{Destination, Survey};
 use crate::backup::target::NAME_CLASH;
 use crate::backup::{Omissions, OmittedCopies, shortened};
+use crate::engine::Keep;
 use crate::folder::attributes::Attributes;
 use crate::folder::{BackupDisk, IgnoreRules, is_absent};
 use crate::merge::{ContentId, RelPath, WallTime};
-use crate::sync::Keep;
 
 const MAX_ROUNDS: u32 = 6;
 /// The files that are written during a run may have the size of those before it, or else this size.

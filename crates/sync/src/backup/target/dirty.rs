@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::io;
 
 use super::layout::{NEW, parent};
+use crate::engine::Flush;
 use crate::folder::{BackupDisk, is_absent};
 use crate::merge::RelPath;
-use crate::sync::Flush;
 
 /// A flush of the whole file system also waits for other programs' data, so up to this many paths are flushed one by one.
 const MAX_SINGLE_FLUSHES: usize = 16;

@@ -6,7 +6,7 @@
 mod attributes;
 mod backup;
 mod flusher;
-mod heritage;
+mod inherit;
 mod modes;
 mod spelling;
 pub(crate) mod staging;
@@ -475,7 +475,7 @@ impl FileSystem for Disk {
     }
 
     fn inherit(&self, directory: &RelPath, new: &RelPath) {
-        if let Err(error) = self.take_heritage(directory, new) {
+        if let Err(error) = self.inherit_from_directory(directory, new) {
             tracing::debug!("a new entry lacks the group or the ACL of {directory}: {error}");
         }
     }

@@ -5,12 +5,12 @@ use std::io;
 
 use super::runs::{self, Run, State};
 use crate::backup::catalog::{Ending, Line, Records};
+use crate::engine::{Present, ROUNDING, expired_until};
 use crate::folder::{Contents, Disk, IgnoreRules};
 use crate::merge::{ContentId, Entry, History, RelPath, WallTime};
 use crate::peer::device_names::format_time;
 use crate::peer::error::Error;
 use crate::peer::home::Home;
-use crate::sync::{Present, ROUNDING, expired_until};
 
 /// The versions of the log that can be missing.
 #[derive(Clone, Copy)]

@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 
 pub(in crate::peer) use crate::backup::expiry::REMOVED_FOR_SPACE;
 use crate::backup::expiry::{Periods, Retention};
+use crate::engine::Keep;
 use crate::folder::Inventory;
 use crate::merge::WallTime;
 use crate::peer::clock::{ago, wall_time};
 use crate::peer::device_names::format_time;
 use crate::peer::error::Error;
 use crate::peer::home::{Home, read_json, write_json};
-use crate::sync::Keep;
 
 const FILE: &str = "limits.json";
 pub const DEFAULT: Keep = Keep { age: Duration::from_secs(30 * 24 * 3600), bytes: Keep::DEFAULT_BYTES };

@@ -11,15 +11,15 @@ use tokio::io::{AsyncBufRead, AsyncWrite, AsyncWriteExt, BufWriter};
 use tokio::time::timeout;
 
 use super::side::Place;
+use crate::engine::{Copies, Keep};
 use crate::peer::always_true::AlwaysTrue;
 use crate::peer::backup::identity::Identity;
 use crate::peer::backup::limits::Limits;
 use crate::peer::backup::{receiver, wire};
 use crate::peer::compare::Direction;
-use crate::peer::engine::Config;
+use crate::peer::engine_thread::Config;
 use crate::peer::error::Error;
 use crate::peer::paths::Name;
-use crate::sync::{Copies, Keep};
 use netbelt_base::line_reader::{Line, LineReader};
 use netbelt_base::threads;
 

@@ -5,6 +5,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use super::restore::Selection;
+use crate::engine::{Present, RunFiles, RunState, reverted_versions};
 use crate::folder::FileSystem;
 use crate::merge::{Entry, History, Moment, RelPath, WallTime};
 use crate::peer::backup::kept;
@@ -14,7 +15,6 @@ use crate::peer::device_names::format_time;
 use crate::peer::error::Error;
 use crate::peer::home::Home;
 use crate::peer::request::{parse_moment, past_versions};
-use crate::sync::{Present, RunFiles, RunState, reverted_versions};
 
 #[derive(Default)]
 pub(super) struct Selected {

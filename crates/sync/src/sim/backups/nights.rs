@@ -19,10 +19,10 @@ use crate::backup::reader::Reader;
 use crate::backup::source::{Options, Outcome, back_up};
 use crate::backup::target::{FirstTree, Known, Target, Terms, recover};
 use crate::backup::tasks::lock;
+use crate::engine::Keep;
 use crate::folder::{BackupDisk, FileSystem};
 use crate::merge::{RelPath, WallTime};
 use crate::sim::disk::{Numbering, Quirks, SimDisk};
-use crate::sync::Keep;
 
 const NIGHTS: usize = 8;
 /// 30 December 2026, so that one of the first runs is the last of its year.

@@ -20,11 +20,11 @@ use rustix::io::Errno;
 use serde::Serialize;
 use serde_json::json;
 
+use crate::engine::{Engine, Notice};
 use crate::folder::Kind as FileKind;
 use crate::merge::{DeviceId, RelPath};
 use crate::sim::disk::{Backup, Quirks, SimFile};
 use crate::sim::net::{Net, Peer, path, text_of};
-use crate::sync::{Engine, Notice};
 use netbelt_sim::faults::{Kind, Tally};
 use netbelt_sim::observe::facts;
 use netbelt_sim::scenario::{Experiment, Plan, Report, Violation, catch_panic};

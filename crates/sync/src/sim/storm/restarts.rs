@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{ERROR, NAMES, POWER, RESTORE, SYNCFS, Storm};
+use crate::engine::Engine;
 use crate::folder::{FileSystem, Kind};
 use crate::merge::RelPath;
 use crate::sim::net::{path, text_of};
-use crate::sync::Engine;
 
 /// Enough for an engine to notice all changes, and to finish a scan.
 const SCAN_TIME: Duration = Duration::from_secs(4);

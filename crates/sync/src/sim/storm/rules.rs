@@ -58,7 +58,7 @@ impl Storm {
     /// Returns true if neither the disk nor the log of `peer` has the directory of `file`.
     fn is_new_directory(&self, peer: usize, file: &RelPath) -> bool {
         let directory = file.parent().unwrap_or_default();
-        let is_logged = |engine: &crate::sync::Engine<_>| engine.history().tree().at(&directory).is_some();
+        let is_logged = |engine: &crate::engine::Engine<_>| engine.history().tree().at(&directory).is_some();
         self.net.kind(peer, &directory).is_none() && !self.net.peers[peer].engine.iter().any(is_logged)
     }
 
@@ -114,7 +114,7 @@ impl Storm {
         let Some(at) = self.add_secret_rule(author, &path(SHARED)) else { return };
         self.net.run(Duration::from_secs(2));
         let has_rule = |other: &usize| {
-            let is_idle = |engine: &crate::sync::Engine<_>| {
+            let is_idle = |engine: &crate::engine::Engine<_>| {
                 engine.is_settled()
                     && engine.troubles().next().is_none()
                     && engine.ignore_rules().0.is_ignored(&at, false)
@@ -163,14 +163,14 @@ impl Storm {
         let _ = disk.remove_file(&temp);
         let written = disk.create(&temp).and_then(|new| disk.write_at(&new, text, 0).and_then(|()| disk.sync(&new)));
         let saved = written.and_then(|()| disk.rename_over(&temp, file));
-        self.net.peers[peer].engine.iter_mut().for_each(crate::sync::Engine::touch_rules);
+        self.net.peers[peer].engine.iter_mut().for_each(crate::engine::Engine::touch_rules);
         saved.and_then(|()| disk.sync_directory(&IgnoreRules::local_level())).is_ok()
     }
 
     fn remove_rules(&mut self, peer: usize, file: &RelPath) {
         if file.is_private() {
             let _ = self.net.peers[peer].disk.editor().remove_file(file);
-            self.net.peers[peer].engine.iter_mut().for_each(crate::sync::Engine::touch_rules);
+            self.net.peers[peer].engine.iter_mut().for_each(crate::engine::Engine::touch_rules);
         } else {
             let _ = self.net.remove_all(peer, file);
         }

@@ -5,10 +5,10 @@ use proptest::prelude::*;
 use super::*;
 use crate::backup::catalog::{Ending, Line, Record, Report, make_directories};
 use crate::backup::expiry::Periods;
+use crate::engine::Keep;
 use crate::folder::FileSystem;
 use crate::merge::{ListingId, RelPath};
 use crate::sim::disk::{Quirks, SimDisk};
-use crate::sync::Keep;
 
 const HOUR: i64 = DAY / 24;
 /// 1 January 2024, a Monday.

@@ -13,7 +13,7 @@ use crate::folder::testing::{manifest, random, run_unprivileged, skips_portable}
 use crate::folder::{Disk, Manifest};
 use crate::merge::WallTime;
 use crate::sim::net::path;
-use crate::sync::reverted_versions;
+use crate::engine::reverted_versions;
 
 const LARGE: usize = 1200 << 10;
 

@@ -15,7 +15,7 @@ use crate::folder::{BackupDisk, Disk, Manifest};
 use crate::merge::{RelPath, WallTime};
 use crate::sim::disk::{Quirks, SimDisk};
 use crate::sim::net::path;
-use crate::sync::Keep;
+use crate::engine::Keep;
 
 pub(super) const TIME: WallTime = WallTime(1_700_000_000_123_456_789);
 

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::{fs, io};
 
 use super::{Builder, List, ListId};
+use crate::engine::expired_until;
 use crate::folder::IgnoreRules;
 use crate::folder::attributes::Attributes;
 use crate::merge::{Entry, History, RelPath, WallTime};
@@ -16,7 +17,6 @@ use crate::peer::backup::runs::{self, Run};
 use crate::peer::device_names::format_time;
 use crate::peer::error::Error;
 use crate::peer::home::Home;
-use crate::sync::expired_until;
 
 fn file(home: &Home, id: ListId) -> PathBuf {
     home.file(&format!("attributes-{}", String::from(id)))

@@ -7,13 +7,13 @@ use std::sync::OnceLock;
 use netbelt_os::folder::Status;
 
 use crate::backup::target::{FirstTree, Known};
+use crate::engine::{Indexed, read_index};
 use crate::folder::{BackupDisk, Disk, Kind, hash, stat_of};
 use crate::merge::{ContentId, RelPath};
 use crate::peer::add_rules;
 use crate::peer::boot::is_this_boot;
 use crate::peer::error::Error;
 use crate::peer::home::Home;
-use crate::sync::{Indexed, read_index};
 
 /// Reads the present state of a directory of format 1. Writes nothing, and reads no file that its index knows.
 ///

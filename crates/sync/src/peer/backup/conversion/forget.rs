@@ -6,12 +6,12 @@ use std::io;
 use crate::backup::catalog::{Entry, Root};
 use crate::backup::old_items::{Key, OldItems};
 use crate::backup::reader::Reader;
+use crate::engine::erased;
 use crate::folder::store::{CHUNKS, FILES, item_path};
 use crate::folder::{BackupDisk, Disk, FileSystem, Manifest, Store, content_of};
 use crate::merge::{ContentId, History, RelPath};
 use crate::peer::backup::runs::Ledger;
 use crate::peer::home::Home;
-use crate::sync::erased;
 
 /// Returns the paths that `forget` has logged in a link of format 1 since its last run. None is below another.
 pub(in crate::peer) fn pending_forgets(link: &Home) -> Vec<RelPath> {

@@ -1,9 +1,9 @@
 //! Passes what the index of a link of format 1 knows about the source on to the first run of format 2.
 
 use crate::backup::source::cache::{self, Seed};
+use crate::engine::{Indexed, read_index};
 use crate::folder::{BackupDisk, Disk, FileSystem, MOUNT_POINT_BIT, stat_of};
 use crate::merge::RelPath;
-use crate::sync::{Indexed, read_index};
 
 /// Returns `None` if the link has a cache, or no readable index.
 pub(in crate::peer) fn seed_of_cache(disk: &Disk) -> Option<Seed> {

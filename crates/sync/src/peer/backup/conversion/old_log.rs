@@ -3,10 +3,10 @@
 use std::io;
 
 use crate::backup::old_items;
+use crate::engine::{RUN_MARK, erased};
 use crate::folder::store::remove;
 use crate::folder::{Disk, FileSystem, is_absent};
 use crate::merge::RelPath;
-use crate::sync::{RUN_MARK, erased};
 
 /// The empty list of items takes this name until all the files are deleted.
 const ENDED: &str = "old-items.ended";

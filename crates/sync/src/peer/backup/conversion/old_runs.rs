@@ -7,16 +7,16 @@ use super::{forget, items, old_log};
 use crate::backup::catalog::{Ending, Head, Records};
 use crate::backup::expiry::{Hold, Occasion, Retention};
 use crate::backup::old_items::{self, Key, OldItem, OldItems, Role};
+use crate::engine::Keep;
 use crate::folder::{Disk, FileSystem};
 use crate::merge::{RelPath, WallTime};
 use crate::peer::backup::attributes::stored;
 use crate::peer::backup::limits::Limits;
 use crate::peer::backup::runs::has_old_log;
-use crate::peer::calendar;
 use crate::peer::clock::wall_time;
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::Home;
-use crate::sync::Keep;
+use crate::peer::trusted_clock;
 
 /// Like [`clean_old_runs_by`], for a run, which has stored its periods.
 pub(in crate::peer) fn clean_old_runs(home: &Home, keep: Keep, paths: &[RelPath]) -> Result<(), Error> {
@@ -106,7 +106,7 @@ impl OldRuns {
         // A run counts ages only up to the previous one, in case today's clock is ahead.
         if self.is_running {
             let previous = self.records.runs().rfind(|(_, run)| run.ending == Ending::Ended);
-            now = now.min(previous.map_or_else(|| calendar::trusted_time(disk), |(_, run)| run.recorded));
+            now = now.min(previous.map_or_else(|| trusted_clock::trusted_time(disk), |(_, run)| run.recorded));
         }
         WallTime(now.0.saturating_sub(i64::try_from(keep.age.as_nanos()).unwrap_or(i64::MAX)))
     }

@@ -11,10 +11,10 @@ use crate::folder::store::{item_path, remove};
 use crate::folder::{Disk, reserve};
 use crate::merge::{ContentId, WallTime};
 use crate::peer::backup::limits::{Limits, REMOVED_FOR_SPACE};
-use crate::peer::calendar;
 use crate::peer::clock::wall_time;
 use crate::peer::error::Error;
 use crate::peer::home::Home;
+use crate::peer::trusted_clock;
 use netbelt_base::helpers::counted;
 
 /// The first removal before the end of `--keep` frees this much, and each further one twice as much as the last.
@@ -32,7 +32,7 @@ pub(super) struct Room<'a> {
 impl<'a> Room<'a> {
     pub(super) fn new(home: &'a Home, disk: &'a Disk, present: &'a BTreeSet<ContentId>) -> Result<Self, Error> {
         let age = Limits::default().in_force(home)?.age;
-        let trusted = calendar::trusted_time(disk).min(wall_time());
+        let trusted = trusted_clock::trusted_time(disk).min(wall_time());
         let oldest_kept = WallTime(trusted.0.saturating_sub(i64::try_from(age.as_nanos()).unwrap_or(i64::MAX)));
         let periods = Limits::default().periods(Limits::stored(home)?);
         let hold = Hold::read(disk, &Records::default(), periods, Occasion::Gc, trusted).map_err(home.read_error())?;

@@ -7,15 +7,15 @@ use std::io;
 use super::{items, room};
 use crate::backup::old_items::OldItems;
 use crate::backup::target::FirstTree;
+use crate::engine::{Clock, Flush, RUN_MARK};
 use crate::folder::store::item_path;
 use crate::folder::{COPIES, Disk, FileSystem, Kind, Store, copied, copy_of, hash, is_absent, is_full};
 use crate::merge::{ContentId, RelPath};
 use crate::peer::backup::runs::has_old_log;
-use crate::peer::calendar::Calendar;
 use crate::peer::clock::wall_time;
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::Home;
-use crate::sync::{Clock, Flush, RUN_MARK};
+use crate::peer::trusted_clock::TrustedClock;
 use netbelt_protocols::protocol::Time;
 
 /// Makes `home` a backup of `source` in format 2. The caller has the lock. This also serves a `.sync` that has only just been created.
@@ -43,7 +43,7 @@ fn prepare(home: &Home, disk: &Disk, tree: &mut FirstTree, present: &BTreeSet<Co
         return tree.establish(disk);
     }
     // This corrects the ages of the versions that were stored while the clock was behind.
-    Calendar::open(Disk::open(&home.root)?, Clock { now: Time::ZERO, wall: wall_time() });
+    TrustedClock::open(Disk::open(&home.root)?, Clock { now: Time::ZERO, wall: wall_time() });
     let mut store = Store::open(disk)?;
     let copies = store_copies(disk, &mut store)?;
     store_leftovers(home, disk, &mut store)?;

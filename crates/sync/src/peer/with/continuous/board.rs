@@ -4,10 +4,10 @@ use std::collections::{BTreeSet, VecDeque};
 
 use serde_json::{Value, json};
 
+use crate::engine::Notice;
 use crate::merge::{DeviceId, RelPath};
 use crate::peer::paths::put_path;
 use crate::peer::status::{Amount, SyncStatus, held_deletions};
-use crate::sync::Notice;
 
 const MAX_NOTICES: usize = 1000;
 

@@ -14,6 +14,7 @@ use crate::backup::catalog::Report;
 use crate::backup::destination::Destination;
 use crate::backup::source::{Options, Outcome, Pair, Shape, Source, Step};
 use crate::backup::{Omissions, OmittedCopies};
+use crate::engine::{Keep, Notice};
 use crate::folder::Disk;
 use crate::merge::{ContentId, DeviceId, Entry, RelPath, WallTime};
 use crate::peer::add_rules::pin;
@@ -31,7 +32,6 @@ use crate::peer::with::error::PartnerError;
 use crate::peer::with::judgement::{Doubt, Facts, Standing, Verdict, judge};
 use crate::peer::with::meeting::{Decide, Meeting};
 use crate::peer::with::side::{self, Mismatch, Place};
-use crate::sync::{Keep, Notice};
 
 /// What one run of a backup is asked for.
 #[derive(Clone)]

@@ -10,11 +10,11 @@ use super::plan::{Job, Method};
 use super::supply::Supply;
 use super::terms::Outcome;
 use super::workers::{Batch, Load, Worker};
+use crate::engine::Flush;
 use crate::folder::attributes::Omitted;
 use crate::folder::{BackupDisk, Disk, FileSystem, Kind, is_absent};
 use crate::merge::{ContentId, RelPath, WallTime};
 use crate::peer::status::{Amount, Progress};
-use crate::sync::Flush;
 
 enum Done {
     Placed {
