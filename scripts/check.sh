@@ -217,12 +217,12 @@ group_packages() {
 
 group_standalone() {
     prefix=$root/target/standalone/installed
-    scripts/install.sh --prefix "$prefix" tcp-echo udp-listen udp-send worker-pool
+    scripts/install.sh --prefix "$prefix" sync-peer tcp-echo udp-listen udp-send worker-pool
     for tool in tcp-echo udp-listen udp-send; do
         size=$(wc -c <"$prefix/bin/$tool")
         check "$tool has at most 3.2 MB: $size bytes" test "$size" -le 3200000
     done
-    NETBELT_STANDALONE=$prefix/bin scripts/test.sh --test cli -- echo:: udp:: pool::
+    NETBELT_STANDALONE=$prefix/bin scripts/test.sh --test cli -- echo:: udp:: pool:: sync:: stored_formats::
 }
 
 group_macos() {

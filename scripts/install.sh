@@ -23,7 +23,7 @@ usage() {
 usage: scripts/install.sh [--prefix DIR]                installs the tools in DIR/bin, and completions, schemas and the manual in DIR/share
        scripts/install.sh --fast [--prefix DIR]         the same with link-time optimisation: up to a tenth faster, and a longer build
        scripts/install.sh --units [--prefix DIR]        also installs systemd units; for /usr and /usr/local, it creates their users
-       scripts/install.sh [--prefix DIR] TOOL...        builds and installs only tcp-echo, udp-listen, udp-send or worker-pool
+       scripts/install.sh [--prefix DIR] TOOL...        builds and installs only sync-peer, tcp-echo, udp-listen, udp-send or worker-pool
        scripts/install.sh --uninstall [--prefix DIR]    removes what the installation created below DIR
 
 DIR is /usr/local by default, or ~/.local if you may not write to /usr/local.

@@ -35,7 +35,7 @@ programs! {
     "raft-ctl" => raft_ctl = main_as_task::<tools::raft_ctl::Args>(),
     "raft-node" => raft_node = tools::raft_node::main(),
     "replica-node" => replica_node = main_as_task::<tools::replica_node::Invocation>(),
-    "sync-peer" => sync_peer = main_as_task::<tools::sync_peer::Args>(),
+    "sync-peer" => sync_peer = netbelt_sync::tool::main(),
     "tcp-echo" => tcp_echo = netbelt_echo::tcp_echo::main(),
     "udp-listen" => udp_listen = netbelt_udp_tools::udp_listen::main(),
     "udp-send" => udp_send = netbelt_udp_tools::udp_send::main(),

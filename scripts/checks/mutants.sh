@@ -1,6 +1,6 @@
 #!/bin/sh
 # Injects known bugs, one at a time, and shows which kinds of test detect each bug: unit tests, simulation or model checker.
-# Usage: scripts/checks/mutants.sh [NAME...]     (default: all bugs in crates/protocols/src/mutants.rs)
+# Usage: scripts/checks/mutants.sh [NAME...]     (default: all bugs in crates/wire/src/mutants.rs)
 # One build contains all bugs, and NETBELT_MUTANT activates one of them. Of the simulations, it runs the gate's tests chosen_seeds_*, and then
 # the slow tests every_seed_*. For elected_without_majority, it also checks that netsim reports the violation in its exit code and message.
 # Environment: SEEDS=200 simulations for each bug; LIMIT=60 seconds for each kind of test; JOBS bugs at a time (default: one for each
@@ -129,7 +129,7 @@ MUTANTS_OUT=$(mktemp -d)
 export MUTANTS_OUT MUTANTS_NAMED="$*"
 trap 'rm -rf "$MUTANTS_OUT"' EXIT
 names=$*
-[ $# -gt 0 ] || names=$(sed -n 's/^    "\([a-z_]*\)",$/\1/p' crates/protocols/src/mutants.rs)
+[ $# -gt 0 ] || names=$(sed -n 's/^    "\([a-z_]*\)",$/\1/p' crates/wire/src/mutants.rs)
 
 echo "Building the tests with all bugs in them (a few minutes)" >&2
 # build ARGUMENTS...: builds tests with the bugs, and links them by name into $MUTANTS_OUT.

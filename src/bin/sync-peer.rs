@@ -1,4 +1,4 @@
-//! `sync-peer`: see `src/tools/sync_peer`.
+//! `sync-peer`: see `crates/sync/src/tool`.
 
 use std::process::ExitCode;
 

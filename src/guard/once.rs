@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use super::command::{CommandSpec, End, GuardedCommand, adopt_orphans};
 use super::protocol::{CommandExit, Moment};
 use super::watchdog::{Error, ExecError};
-use netbelt_pool::runner::signals::listen_unless_ignored;
+use netbelt_base::signals::listen_unless_ignored;
 use netbelt_pool::shutdown::SIGNAL_DELAY;
 
 /// Time in which a signal that has already arrived is received.

@@ -31,9 +31,9 @@ use tokio::time::{Instant, sleep_until};
 
 use super::protocol::{self, CommandExit, GUARD_TIMEOUT, GuardMessage, LeaseEnd, Lines, Moment, receive};
 use netbelt_base::helpers::or_never;
+use netbelt_base::signals::listen_unless_ignored;
 use netbelt_pool::family;
 use netbelt_pool::process::{NOT_EXECUTABLE, locations};
-use netbelt_pool::runner::signals::listen_unless_ignored;
 use netbelt_pool::termination::Family;
 
 /// Name of the hidden subcommand that runs the guard.

@@ -13,14 +13,20 @@ fn can_run_cargo() -> bool {
     !is_hidden
 }
 
-/// Returns the name and version of each crate that a program compiles if it depends on `package` alone.
-fn compiled_for(package: &str) -> BTreeSet<String> {
+/// Returns a line for each crate that a program compiles if it depends on `package` alone: name, version and features.
+fn tree_of(package: &str) -> String {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["tree", "--frozen", "--edges", "normal,build", "--prefix", "none", "--package", package]);
+    cargo.args(["--format", "{p} {f}"]);
     let tree = cargo.current_dir(crate::root()).output().unwrap();
     assert!(tree.status.success(), "{}", String::from_utf8_lossy(&tree.stderr));
+    String::from_utf8_lossy(&tree.stdout).into_owned()
+}
+
+/// Returns the name and version of each crate that a program compiles if it depends on `package` alone.
+fn compiled_for(package: &str) -> BTreeSet<String> {
     let name_and_version = |line: &str| line.split(' ').take(2).collect::<Vec<_>>().join(" ");
-    String::from_utf8_lossy(&tree.stdout).lines().map(name_and_version).collect()
+    tree_of(package).lines().map(name_and_version).collect()
 }
 
 #[test]
@@ -45,6 +51,32 @@ fn small_tools_and_sync_compile_neither_node_nor_client() {
         let has = |name: &str| crates.iter().any(|found| found.split(' ').next() == Some(name));
         assert!(has("netbelt-base") && !has("netbelt-node") && !has("netbelt-client"), "{package}: {crates:?}");
     }
+}
+
+#[test]
+fn sync_peer_alone_compiles_no_protocol_simulator_or_pool() {
+    if !can_run_cargo() {
+        return;
+    }
+    let crates = compiled_for("netbelt-sync");
+    let own: Vec<_> = crates.iter().filter_map(|found| found.strip_prefix("netbelt-")?.split(' ').next()).collect();
+    assert_eq!(own, ["base", "cli", "heap", "os", "sync", "wire"]);
+}
+
+/// Event ids are hashes of JSON lines, so a feature of serde_json can change them.
+#[test]
+fn sync_peer_alone_has_the_same_serde_json_as_all_tools() {
+    if !can_run_cargo() {
+        return;
+    }
+    let serde_json = |package| {
+        let tree = tree_of(package);
+        let line = tree.lines().find(|line| line.starts_with("serde_json ")).expect("every tool prints JSON");
+        line.trim_end_matches(" (*)").to_owned()
+    };
+    let alone = serde_json("netbelt-sync");
+    assert!(alone.contains("preserve_order"), "{alone}");
+    assert_eq!(alone, serde_json("netbelt"));
 }
 
 #[test]

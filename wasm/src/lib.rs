@@ -3,7 +3,7 @@
 
 use std::cell::RefCell;
 
-use netbelt_protocols::mutants;
+use netbelt_wire::mutants;
 use netbelt_sim::play::Player;
 
 thread_local! {

@@ -9,11 +9,12 @@ use clap::Parser;
 
 use super::Args;
 use super::options::Options;
+use netbelt_base::quote;
 use netbelt_cli::{Failure, Tool};
 use netbelt_pool::cure::{Curable, Cure};
+use netbelt_pool::inputs;
 use netbelt_pool::refusal::Refusal;
 use netbelt_pool::runner::feed;
-use netbelt_pool::{inputs, quote};
 
 /// A longer command line, such as one with `::: *.png`, would hide the message.
 const MAX_SHOWN_BYTES: usize = 2048;

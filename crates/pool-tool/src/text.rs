@@ -2,8 +2,8 @@
 
 use std::io::{self, Read, Seek, Write};
 
+use netbelt_base::quote;
 use netbelt_pool::capture::{Capture, Spilled};
-use netbelt_pool::quote;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TextFormat {

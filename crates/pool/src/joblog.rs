@@ -19,8 +19,8 @@ use rustix::io::Errno;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-use super::quote;
 use super::shutdown::{Retractable, is_signalled};
+use netbelt_base::quote;
 
 /// Maximum length of a line in a job log. This is enough for the longest command that Linux accepts, once quoted, plus the other columns.
 const MAX_JOBLOG_LINE: usize = 16 << 20;

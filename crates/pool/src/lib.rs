@@ -91,8 +91,6 @@ pub mod queue;
 #[doc(hidden)]
 pub mod queue_url;
 #[doc(hidden)]
-pub mod quote;
-#[doc(hidden)]
 pub mod refusal;
 #[doc(hidden)]
 pub mod remote;

@@ -5,10 +5,10 @@ use std::os::unix::ffi::OsStringExt;
 
 use super::parts::Part;
 use super::placeholders::{Piece, Syntax};
-use super::quote::quote;
 use super::refusal::{Error, Refusal};
 use super::shell::{self, Bashism, Context, Guard, PLACEHOLDER, Usage};
 use super::substitution::Substitution;
+use netbelt_base::quote::quote;
 
 /// The length limit of Linux for one argument, such as the script.
 const MAX_SCRIPT_BYTES: usize = 128 << 10;

@@ -21,9 +21,10 @@ use serde::Serialize;
 use super::faults::{Faults, Kind, Tally};
 use super::firewall::{self, FIREWALL, Leadership, Walled};
 use super::observe::Observable;
-use super::trace::{Keep, Moment};
+use super::trace::Keep;
 use super::world::{Network, Occurrence, Spawn, World};
 use netbelt_protocols::protocol::{Protocol, Time};
+use netbelt_wire::trace::event::Moment;
 
 /// A livelock is reported if a node takes more steps than this per second of virtual time. Busy nodes take under a fifth as many.
 const MAX_STEPS_PER_SECOND: u64 = 20_000;

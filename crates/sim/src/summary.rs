@@ -9,8 +9,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::faults::Tally;
-use crate::observe::object;
 use crate::scenario::{Experiment, Report};
+use netbelt_wire::trace::facts::merge_fields;
 
 pub fn seed_line<S: Experiment>(seed: u64, report: &Report<S::Figures>) -> Value {
     let mut line = json!({
@@ -35,13 +35,6 @@ pub fn describe<S: Experiment>(seed: u64, report: &Report<S::Figures>) -> String
         recovery.as_millis(),
         describe_faults::<S>(faults)
     )
-}
-
-/// Copies the fields of the JSON object `others` into `json`.
-pub fn merge_fields(json: &mut Value, others: Value) {
-    if let Value::Object(json) = json {
-        json.extend(object(others));
-    }
 }
 
 fn tally<S: Experiment>(faults: &Tally) -> Value {

@@ -7,9 +7,9 @@ use console::{Style, measure_text_width};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::tools::screen::Screen;
 use crate::tools::status_table::grid;
 use netbelt_base::helpers::at;
+use netbelt_cli::screen::Screen;
 use netbelt_client::view::{Frame, Health, Row, Watcher};
 
 /// Maximum number of events that the full-screen view keeps. No terminal has more rows.

@@ -4,9 +4,9 @@ use std::fs::{self, File};
 use std::io::ErrorKind;
 
 use crate::tools::default_nodes;
+use netbelt_base::quote::quote;
 use netbelt_cli::{Failure, Kind};
 use netbelt_client::Error;
-use netbelt_pool::quote::quote;
 
 const SETTINGS: &str = "/etc/netbelt/raft-node.env";
 const KEY: &str = "/etc/netbelt/belt.key";

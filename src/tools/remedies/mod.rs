@@ -2,8 +2,6 @@
 
 mod dht;
 mod store;
-mod sync;
 
 pub(super) use dht::of_dht;
 pub(super) use store::{of_backup, of_client, of_restore};
-pub(super) use sync::of_sync;

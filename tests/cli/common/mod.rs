@@ -38,10 +38,10 @@ pub(crate) use skip::skip;
 /// Longest time to wait for a condition. The value is generous to allow for a busy machine; only a failing test waits that long.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// Returns the path of `tool`. `NETBELT_STANDALONE` names a directory with the separate builds of the small tools.
+/// Returns the path of `tool`. `NETBELT_STANDALONE` names a directory with the tools that build alone.
 pub(crate) fn executable(tool: &str) -> &'static str {
     match std::env::var("NETBELT_STANDALONE") {
-        Ok(dir) if ["tcp-echo", "udp-listen", "udp-send", "worker-pool"].contains(&tool) => {
+        Ok(dir) if ["sync-peer", "tcp-echo", "udp-listen", "udp-send", "worker-pool"].contains(&tool) => {
             format!("{dir}/{tool}").leak()
         }
         _ => Path::new(env!("CARGO_BIN_EXE_netbelt")).with_file_name(tool).display().to_string().leak(),

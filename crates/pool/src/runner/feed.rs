@@ -7,8 +7,8 @@ use super::job::Job;
 use crate::blocks::Blocks;
 use crate::inputs::{self, Count, Input, Inputs};
 use crate::joblog::Seen;
-use crate::quote;
 use crate::template::Template;
+use netbelt_base::quote;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use netbelt_os::process::{is_ignored, seems_under_job_control};
+use netbelt_os::process::seems_under_job_control;
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::signal::unix::{Signal as Listener, SignalKind, signal};
 use tokio::time::{Instant, sleep};
@@ -12,11 +12,7 @@ use crate::family::Process;
 use crate::groups::Groups;
 use netbelt_base::files;
 use netbelt_base::helpers::or_never;
-
-/// Installs a handler, unless this process has inherited the setting to ignore the signal.
-pub fn listen_unless_ignored(kind: Signal) -> io::Result<Option<Listener>> {
-    (!is_ignored(kind)).then(|| signal(SignalKind::from_raw(kind.as_raw()))).transpose()
-}
+use netbelt_base::signals::listen_unless_ignored;
 
 /// Handles Ctrl-Z, `fg` and `bg`, so that the jobs pause and resume together with the pool.
 pub struct PauseSignals {

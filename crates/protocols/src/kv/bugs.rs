@@ -1,4 +1,4 @@
-//! Code that only [known bugs](crate::mutants) run.
+//! Code that only [known bugs](netbelt_wire::mutants) run.
 
 use super::command::EncodedRequest;
 use super::entry::Entry;

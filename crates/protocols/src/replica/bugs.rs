@@ -1,4 +1,4 @@
-//! Code that only the [known bugs](crate::mutants) run.
+//! Code that only the [known bugs](netbelt_wire::mutants) run.
 
 use std::collections::BTreeSet;
 

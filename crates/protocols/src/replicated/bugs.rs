@@ -1,4 +1,4 @@
-//! Code that only [known bugs](crate::mutants) run.
+//! Code that only [known bugs](netbelt_wire::mutants) run.
 
 use super::application::Application;
 use super::message::{Message, RequestId};

@@ -3,8 +3,9 @@
 use serde_json::json;
 
 use super::witness::Witness;
-use crate::observe::{Label, Look, Observable, facts};
+use crate::observe::Observable;
 use netbelt_protocols::kademlia::{Body, Endpoint, Message, Reply};
+use netbelt_wire::trace::facts::{Label, Look, facts};
 
 impl Observable for Witness {
     fn looks(&self, _number: impl Fn(Endpoint) -> usize) -> Vec<Look> {

@@ -11,8 +11,8 @@ use super::words::{names, node_number, subject};
 use crate::kademlia::script::{DhtScript, target};
 use crate::kademlia::witness::Manner;
 use crate::script::{Nodes, Scripted};
-use crate::trace::{Flight, Moment, What};
 use netbelt_protocols::kademlia::{Body, Family, Id, Method, Query, Reply};
+use netbelt_wire::trace::event::{Flight, Moment, What};
 
 type Network = Nodes<DhtScript>;
 

@@ -11,10 +11,10 @@ use crate::raft::script::RaftScript;
 use crate::replica::observe::entry_facts;
 use crate::replica::script::ReplicaScript;
 use crate::script::Nodes;
-use crate::trace::Flight;
 use netbelt_protocols::bully::Id;
 use netbelt_protocols::tally::Tally;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::trace::event::Flight;
 
 const YES: (&str, &str) = ("✓", "yes");
 const NO: (&str, &str) = ("−", "no");

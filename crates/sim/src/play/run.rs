@@ -8,7 +8,8 @@ use super::story::{Interest, Story};
 use super::timers;
 use super::words::node_number;
 use crate::script::{DELIVERY_INTERVAL, Script, Stop, milliseconds, split};
-use crate::trace::{Keep, What};
+use crate::trace::Keep;
+use netbelt_wire::trace::event::What;
 
 const INTERVAL_MS: u64 = DELIVERY_INTERVAL.as_millis() as u64;
 /// The comment that ends the preparation in a tutorial's script.

@@ -6,9 +6,9 @@ use super::clients::Clients;
 use super::playable::{Phrase, Playable, Sentences, Tick};
 use super::protocols::LIFE;
 use super::words::{names, node_number, plain, subject};
-use crate::observe::{Facts, Label, Look};
 use crate::script::Nodes;
-use crate::trace::{Flight, Loss, Moment, What};
+use netbelt_wire::trace::event::{Flight, Loss, Moment, What};
+use netbelt_wire::trace::facts::{Facts, Label, Look};
 
 /// Maximum number of sentences, or of lost messages, in one list.
 const MAX_ITEMS: usize = 40;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::playable::{Playable, Tick};
 use super::words::node_number;
 use crate::script::{Nodes, split};
-use crate::trace::What;
 use netbelt_protocols::protocol::Time;
+use netbelt_wire::trace::event::What;
 
 /// Length of a timer that a script lets run out first, relative to the shortest other timer.
 const HEAD_START: f64 = 0.6;

@@ -11,7 +11,7 @@ use super::timers;
 use super::verdict::alerts;
 use super::words::{names, plain};
 use crate::script::Nodes;
-use crate::trace::Flight;
+use netbelt_wire::trace::event::Flight;
 
 /// The page shows the newest entries of each log, and the oldest messages.
 const MAX_ENTRIES: usize = 30;

@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::observe::{Label, Look, Observable, encoded_bytes, facts};
+use crate::observe::label_in_term;
+use crate::observe::{Observable, encoded_bytes};
 use netbelt_protocols::kv::command::{Operation, SessionRequest};
 use netbelt_protocols::one_way::Pinging;
 use netbelt_protocols::replica::{Append, Body, Chunk, Entry, Message, Payload, Position, Replica};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::trace::facts::{Label, Look, facts};
 
 /// The message types that a script can name.
 pub(super) const MESSAGE_TYPES: &[&str] = &[
@@ -113,6 +115,6 @@ impl Observable for Replica {
             Body::TakeOver => ("take_over", json!({})),
             Body::Hashed { at, .. } => ("hashed", json!({ "at": at.offset.0 })),
         };
-        Label::in_term(kind, message.term, details)
+        label_in_term(kind, message.term, details)
     }
 }

@@ -13,7 +13,6 @@ use super::chains::Write;
 use super::checker::{Checker, Guarantees};
 use super::clients::ask_to_write;
 use super::observe::{MESSAGE_TYPES, entry_facts, entry_text, text};
-use crate::observe::{Facts, Look, facts, object};
 use crate::script::{Alarm, Answer, Field, Late, LostWrite, Nodes, Scripted, Words, switch};
 use netbelt_protocols::kv::command::Operation;
 use netbelt_protocols::protocol::{Input, Time};
@@ -22,6 +21,7 @@ use netbelt_protocols::replica::{
     RequestError, RequestId, RoleName, Rule, Term, Timer, invariants,
 };
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::trace::facts::{Facts, Look, facts, object};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -1,7 +1,7 @@
 //! The results of script commands.
 
-use crate::observe::Facts;
-use crate::trace::Flight;
+use netbelt_wire::trace::event::Flight;
+use netbelt_wire::trace::facts::Facts;
 
 /// An error that ends the script: a protocol property was violated, or an assertion failed.
 #[derive(Debug, thiserror::Error)]

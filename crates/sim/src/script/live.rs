@@ -8,9 +8,9 @@ use super::answer::{Answer, Unmet};
 use super::network::{Cargo, Sent};
 use super::nodes::{Nodes, Scripted};
 use super::words::{Link, Words};
-use crate::observe::{Look, facts};
-use crate::trace::{Flight, What};
 use netbelt_protocols::protocol::{Protocol, Time};
+use netbelt_wire::trace::event::{Flight, What};
+use netbelt_wire::trace::facts::{Look, facts};
 
 /// Maximum number of messages that wait for a paused node during `pass`. Older ones are lost.
 const MAX_WAITING: usize = 32;

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::words::Link;
-use crate::jsonl;
-use crate::observe::{Label, Observable};
-use crate::trace::{Flight, Loss, Trace, What};
+use crate::observe::Observable;
+use crate::trace::Trace;
 use netbelt_protocols::protocol::Time;
+use netbelt_wire::trace::event::{Flight, Loss, What};
+use netbelt_wire::trace::facts::Label;
+use netbelt_wire::trace::json;
 
 /// Holds a script's trace and the time for new trace entries. That time changes only when the script advances all nodes' clocks at once.
 #[derive(Clone)]
@@ -32,7 +34,7 @@ impl Recorder {
             }
             What::Delivered(flight) => self.trace.hash_in(self.now, format_args!("deliver {}", flight.id)),
             other => {
-                let (event, facts) = jsonl::event(other);
+                let (event, facts) = json::event(other);
                 self.trace.hash_in(self.now, format_args!("{event} {facts}"));
             }
         }

@@ -6,8 +6,9 @@ use super::live::Live;
 use super::network::Sent;
 use super::nodes::{Nodes, Scripted, is_of_kind};
 use crate::scenario::catch_panic;
-use crate::trace::{Keep, Moment, What};
+use crate::trace::Keep;
 use netbelt_protocols::protocol::Protocol;
+use netbelt_wire::trace::event::{Moment, What};
 
 /// `deliver all` reports a livelock after this many messages. Timers do not fire during that command, so correct nodes stop sending long
 /// before this limit.

@@ -16,7 +16,7 @@ use rand_chacha::rand_core::SeedableRng;
 use super::World;
 use crate::faults::{Kind, draw_within, happens, pick};
 use crate::observe::Observable;
-use crate::trace::{Loss, What};
+use netbelt_wire::trace::event::{Loss, What};
 
 /// The time between two short silences.
 const SILENCE_GAP: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(2);

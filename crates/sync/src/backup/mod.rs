@@ -10,6 +10,7 @@
 pub(crate) mod catalog;
 pub(crate) mod destination;
 pub mod expiry;
+#[cfg(feature = "sim")]
 pub mod fuzzing;
 pub(crate) mod old_items;
 mod omissions;

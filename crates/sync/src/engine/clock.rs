@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::merge::WallTime;
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// Two writes within this time may get the same timestamp from the file system.
 pub(super) const TIMESTAMP_GRANULARITY: Duration = Duration::from_secs(2);

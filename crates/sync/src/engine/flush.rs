@@ -9,7 +9,7 @@ use super::shared::Shared;
 use super::state::coverage::Coverage;
 use crate::folder::{FileSystem, Kind, is_absent};
 use crate::merge::RelPath;
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 /// Maximum number of files and directories that are flushed individually, if their file system can be flushed as a whole.
 pub(super) const MAX_SINGLE_FLUSHES: usize = 16;

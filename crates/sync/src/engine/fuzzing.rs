@@ -6,7 +6,7 @@ use super::connection::packet::{Bundle, Packet};
 use super::connection::patch;
 pub use super::index::fuzzing::{compact_index, paths_in_records};
 use super::log::checkpoint::Checkpoint;
-use netbelt_protocols::wire::Wire;
+use netbelt_wire::Wire;
 
 /// Returns true if `body` is a checkpoint without its header.
 pub fn is_checkpoint(body: &[u8]) -> bool {

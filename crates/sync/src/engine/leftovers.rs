@@ -4,7 +4,7 @@ use super::index::{IndexEntry, Stamp};
 use super::shared::Shared;
 use crate::folder::FileSystem;
 use crate::merge::{Entry, OnDisk, RelPath};
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 /// If a crash or a backup produced the scanned `entry`, returns the state to record in the index. Returns `None` if the user did.
 pub(super) fn leftover<F: FileSystem>(

@@ -99,7 +99,7 @@ pub(crate) use install::mirror::reverted_versions;
 use log::Log;
 pub(crate) use log::erased;
 pub use log::{LogError, log_bytes, read_log};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 pub use notice::Notice;
 pub(crate) use recovery::RUN_MARK;
 use rules::Rules;

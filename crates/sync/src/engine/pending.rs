@@ -4,11 +4,13 @@ use super::Engine;
 use super::listed::listed;
 use super::scan::scanner::Scanner;
 use super::shared::Shared;
+#[cfg(feature = "sim")]
 use super::timer::Timer;
 use super::todo::Queues;
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
-use netbelt_protocols::protocol::Time;
+#[cfg(feature = "sim")]
+use netbelt_wire::time::Time;
 
 listed! {
     /// A state in which certain kinds of work are done. These are the columns of the table, in order.
@@ -103,6 +105,7 @@ listed! {
 }
 
 /// What makes the engine go on with a kind of work.
+#[cfg(feature = "sim")]
 enum Trigger {
     /// The engine does not wait while such work is pending.
     AtOnce,
@@ -151,6 +154,7 @@ impl Pending {
         row[goal as usize]
     }
 
+    #[cfg(feature = "sim")]
     const fn trigger(self) -> Trigger {
         match self {
             Self::Listing | Self::Hashing | Self::Unpublished | Self::RuleNews | Self::Forgetting | Self::CleanUp => {
@@ -266,11 +270,13 @@ impl<F: FileSystem> Engine<F> {
     }
 
     /// Returns true if the engine is idle, and the disk has exactly the files that the events describe.
+    #[cfg(feature = "sim")]
     pub(crate) fn is_at_rest(&self) -> bool {
         self.has_reached(Goal::AtRest)
     }
 
     /// Panics if the engine, which is about to wait, would sleep through pending work.
+    #[cfg(feature = "sim")]
     pub(crate) fn assert_may_wait(&self) {
         for kind in Pending::ALL.iter().filter(|kind| self.has(**kind)) {
             let may_wait = match kind.trigger() {
@@ -283,6 +289,7 @@ impl<F: FileSystem> Engine<F> {
     }
 
     /// Returns a bit for each goal that is reached, and the next deadline. The simulator adds both to the hash of its trace.
+    #[cfg(feature = "sim")]
     pub(crate) fn progress(&self) -> (u32, Option<Time>) {
         (Goal::ALL.iter().fold(0, |bits, goal| 2 * bits + u32::from(self.has_reached(*goal))), self.next_deadline())
     }

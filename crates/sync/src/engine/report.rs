@@ -67,6 +67,7 @@ impl<F: FileSystem> Engine<F> {
     }
 
     /// Returns the paths whose state a power failure could undo.
+    #[cfg(feature = "sim")]
     pub(crate) fn unflushed(&self) -> impl Iterator<Item = &RelPath> {
         self.shared.index.unflushed().map(|(path, _)| path)
     }

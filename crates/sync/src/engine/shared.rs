@@ -20,7 +20,7 @@ use super::todo::{Todo, Writer};
 use super::troubles::Troubles;
 use crate::folder::{FileHasher, FileSystem, IgnoreRules, Kind, Manifest, Stat, is_full};
 use crate::merge::{Added, Batch, Change, ContentId, DeviceId, Entry, Recall, RelPath};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// Minimum interval between periodic saves of the index.
 pub(super) const SAVE_INTERVAL: Duration = Duration::from_millis(200);

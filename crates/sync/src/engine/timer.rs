@@ -3,7 +3,7 @@
 use super::Engine;
 use super::listed::listed;
 use crate::folder::FileSystem;
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 listed! {
     /// A timer is never started or stopped. Its deadline is derived from the state of its work, so the two cannot disagree.

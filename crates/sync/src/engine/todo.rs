@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::index::Stamp;
 use crate::merge::{Batch, ContentId, Entry, RelPath, WallTime};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// Delay before a missing path counts as deleted, because many editors save a file by replacing it.
 pub(super) const DEBOUNCE: Duration = Duration::from_millis(300);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::merge::RelPath;
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// Delay before the first retry after an error at a path. Each further failure doubles the delay.
 const MIN_BACKOFF: Duration = Duration::from_millis(500);

@@ -8,7 +8,7 @@ use std::ops::Range;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::merge::{ChunkId, ContentId};
-use netbelt_protocols::wire::{Wire, WireError};
+use netbelt_wire::{Wire, WireError};
 
 /// The maximum size of a chunk, in bytes.
 pub const MAX_CHUNK: u32 = 4 << 20;

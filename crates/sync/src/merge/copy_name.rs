@@ -3,8 +3,8 @@
 
 use super::entry::Entry;
 use super::path::{MAX_NAME, RelPath};
-use netbelt_protocols::mutant;
-use netbelt_protocols::wire::hex;
+use netbelt_wire::hex;
+use netbelt_wire::mutant;
 
 const MARK: &[u8] = b".sync-conflict-";
 

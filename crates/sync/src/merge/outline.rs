@@ -6,7 +6,7 @@ use super::history::{Branch, History};
 use super::id::{Author, DeviceId, WallTime};
 use super::record::{EventStatus, Record};
 use super::unload::WrongLog;
-use netbelt_protocols::wire::WireError;
+use netbelt_wire::WireError;
 
 /// The states of an event, by their code: unloaded, or its status and whether it lost a conflict that is resolved.
 const STATES: [Option<(EventStatus, bool)>; 5] = [

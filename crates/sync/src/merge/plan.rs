@@ -10,7 +10,7 @@ use super::entry::Entry;
 use super::id::EventId;
 use super::path::RelPath;
 use super::tree::Tree;
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 /// A file, directory or link on the disk whose current state is already recorded in the event log.
 #[derive(Clone, Debug, PartialEq, Eq)]

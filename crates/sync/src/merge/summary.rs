@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::id::{Author, DeviceId, EventId};
-use netbelt_protocols::wire::{Wire, WireError, take};
+use netbelt_wire::{Wire, WireError, take};
 
 /// A sample of the event ids that a peer has, grouped by author. Another peer uses it to find the last event that both peers have, or a
 /// slightly older one. This works because an author's events form chains, and a peer never has an event without its predecessors. For each

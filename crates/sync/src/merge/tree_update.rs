@@ -14,7 +14,7 @@ use super::copy_name;
 use super::path::RelPath;
 use super::record::{EventStatus, Record, Records};
 use super::tree::{ConflictState, Occupant, PathState, Tree};
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 /// Events that become conflict copies, each with the path of its copy.
 type ConflictCopies = BTreeSet<(u32, RelPath)>;

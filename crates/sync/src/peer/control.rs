@@ -33,7 +33,7 @@ use super::status::SyncStatus;
 use crate::peer::noise::End;
 use netbelt_base::line_reader::{Line, LineReader};
 use netbelt_base::tcp::{self, Acceptor, Listen};
-use netbelt_protocols::defaults::BACKLOG;
+use netbelt_wire::defaults::BACKLOG;
 
 /// Maximum size of a request. A path has up to 32 KiB, and hexadecimal encoding doubles its size.
 const MAX_REQUEST_BYTES: usize = 128 << 10;

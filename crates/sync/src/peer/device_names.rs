@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::error::Error;
 use super::home::Home;
 use crate::merge::{DeviceId, Event, EventId, WallTime};
-use netbelt_protocols::wire::hex;
+use netbelt_wire::hex;
 
 /// The names that the user has given to peers, and the id of the local device.
 pub struct DeviceNames {

@@ -30,7 +30,7 @@ use crate::engine::{BUNDLE_BYTES, Clock, Copies, Engine, Keep, Message, Notice, 
 use crate::folder::{Change, Disk, IgnoreRules};
 use crate::merge::{DeviceId, RelPath, WallTime};
 use netbelt_base::helpers::counted;
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// Maximum bytes queued for one peer. The value keeps a fast network busy, but does not delay small messages for long.
 const MAX_QUEUE_BYTES: usize = 2 << 20;
@@ -497,7 +497,7 @@ fn current_status<'a>(
 #[cfg(test)]
 mod tests {
     use bytes::{Bytes, BytesMut};
-    use netbelt_protocols::wire::Wire;
+    use netbelt_wire::Wire;
 
     use super::*;
     use crate::engine::{Bundle, Message};

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::engine::MAX_MESSAGE;
 use netbelt_base::noise::{Noise, SessionError};
-use netbelt_protocols::wire::{Wire, envelope};
+use netbelt_wire::{Wire, envelope};
 
 const HEARTBEAT: Duration = Duration::from_secs(3);
 const MAX_SILENCE: Duration = Duration::from_secs(15);

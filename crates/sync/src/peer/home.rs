@@ -23,7 +23,7 @@ use crate::merge::{DeviceId, History};
 use netbelt_base::atomic_file::AtomicFile;
 use netbelt_base::file_lock::LockedFile;
 use netbelt_os::folder::{give_new_file, open_or_create};
-use netbelt_protocols::wire::hex;
+use netbelt_wire::hex;
 
 /// Version of the format of all files in `.sync`.
 const FORMAT: u32 = 1;

@@ -19,7 +19,7 @@ use crate::peer::pairing::{Announcement, Code, Pairing, PairingMessage};
 use netbelt_base::helpers::or_never;
 use netbelt_base::noise::Noise;
 use netbelt_base::tcp;
-use netbelt_protocols::wire::Wire;
+use netbelt_wire::Wire;
 
 /// The greeting that both sides send at the start of a connection.
 const PROTOCOL: &str = "netbelt sync-peer pair 1\n";

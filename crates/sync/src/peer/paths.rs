@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
-use netbelt_protocols::wire::hex;
+use netbelt_wire::hex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -487,7 +487,7 @@ pub(super) fn parse_moment(history: &History, at: &str) -> Result<Moment, String
 mod tests {
     use super::*;
     use crate::sim::net::Net;
-    use netbelt_protocols::wire::hex;
+    use netbelt_wire::hex;
 
     #[test]
     fn deleted_directory_comes_back_without_earlier_deletions() {

@@ -10,8 +10,8 @@ use super::error::Error;
 use super::home::Home;
 use super::past::logged_path;
 use crate::merge::{DeviceId, Entry, Event, EventId, RelPath, Rule, Why};
-use netbelt_sim::observe::{Label, Look, facts};
-use netbelt_sim::trace::{Flight, Moment, What};
+use netbelt_wire::trace::event::{Flight, Moment, What};
+use netbelt_wire::trace::facts::{Label, Look, facts};
 
 /// Returns the names of the devices, and the history of `path` as a trace. If device B overwrote a version from device A, an arrow from
 /// A to B shows the transfer of that version.

@@ -132,7 +132,7 @@ const fn earlier(time: WallTime, by: Duration) -> WallTime {
 
 #[cfg(test)]
 mod tests {
-    use netbelt_protocols::protocol::Time;
+    use netbelt_wire::time::Time;
 
     use super::*;
     use crate::folder::Store;

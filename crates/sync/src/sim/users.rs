@@ -8,7 +8,7 @@ use serde_json::json;
 use super::net::{Net, path};
 use crate::folder::{FileSystem, Kind};
 use crate::merge::RelPath;
-use netbelt_sim::observe::facts;
+use netbelt_wire::trace::facts::facts;
 
 /// The temporary name of a file during a save or rename. The simulation runs no sync engine while this file exists.
 const SAVING: &[u8] = b".saving";

@@ -13,12 +13,12 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use crate::observe::{Facts, Label, Look, facts};
 use crate::raft::checker::check_pairs;
 use crate::raft::observe::{EntryLabel, MESSAGE_TYPES, is_called};
 use crate::script::{Alarm, Answer, Field, Late, Nodes, Scripted, Words, settings, switch};
 use netbelt_protocols::raft::{self, Change, Event, Index, Payload, Raft, Record, RoleName, Timer, invariants};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::trace::facts::{Facts, Label, Look, facts};
 
 mod node;
 mod play;

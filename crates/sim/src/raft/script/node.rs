@@ -6,11 +6,11 @@ use bytes::Bytes;
 use serde_json::json;
 
 use super::writes::Writes;
-use crate::observe::object;
 use crate::raft::checker::Checker;
 use crate::script::{Late, Node};
 use netbelt_protocols::raft::{self, Config, Index, Raft, Recovered, Recovery, Ticket};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::trace::facts::object;
 
 pub enum Own {
     /// Proposes a command on a node.

@@ -5,12 +5,12 @@ use serde_json::json;
 
 use super::node::{RaftScript, Setting, encode, number};
 use super::writes::{Action, Leadership};
-use crate::observe::{facts, object};
 use crate::script::{Answer, Late, Link, Nodes, Refusal, Scripted};
 use netbelt_protocols::protocol::Input;
 use netbelt_protocols::raft::progress::Flow;
 use netbelt_protocols::raft::{self, Change, Position, RoleName, Ticket};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::trace::facts::{facts, object};
 
 /// Proposes `text` on a leader. Returns the log position of the new entry without waiting for the leader's disk.
 pub(super) fn propose(nodes: &mut Nodes<RaftScript>, node: usize, text: &str) -> Result<Answer, String> {

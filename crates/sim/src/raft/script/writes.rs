@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-use crate::observe::Label;
+use crate::observe::label_in_term;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::{Event, Position, Term, Ticket};
 use netbelt_wire::defaults::REQUEST_TIMEOUT;
+use netbelt_wire::trace::facts::Label;
 
 #[derive(Clone, Default)]
 pub(super) struct Writes {
@@ -135,7 +136,7 @@ impl Write {
                     Stage::Waiting(_) if !leads => json!({ "request": ticket.0, "result": "not_leader" }),
                     Stage::Waiting(_) | Stage::Forwarded(_) | Stage::InRaft(_) | Stage::Proposed(_) => return None,
                 };
-                Some(Action::Send(node, Label::in_term("forward_reply", term, details)))
+                Some(Action::Send(node, label_in_term("forward_reply", term, details)))
             }
         }
     }
@@ -147,6 +148,6 @@ impl Write {
             return Some(Action::Propose(ticket, self.text.clone()));
         }
         self.stage = Stage::Forwarded(term);
-        Some(Action::Send(leader, Label::in_term("forward", term, json!({ "request": ticket.0, "data": self.text }))))
+        Some(Action::Send(leader, label_in_term("forward", term, json!({ "request": ticket.0, "data": self.text }))))
     }
 }

@@ -10,6 +10,7 @@ mod copies;
 pub(crate) mod encoding;
 mod entry;
 mod faults;
+#[cfg(feature = "sim")]
 pub(super) mod fuzzing;
 mod head;
 mod packs;

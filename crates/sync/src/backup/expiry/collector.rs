@@ -14,7 +14,7 @@ use crate::backup::old_items::Key;
 use crate::folder::store::MANIFESTS;
 use crate::folder::{FileSystem, WHOLE, content_of};
 use crate::merge::{ChunkId, ContentId, ListingId, RelPath};
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 #[derive(Default)]
 pub(super) struct Marks {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use netbelt_protocols::wire::hex;
+use netbelt_wire::hex;
 
 use crate::backup::catalog::{Body, Entry, Line, Records};
 use crate::merge::{ContentId, RelPath};

@@ -257,6 +257,7 @@ fn decode_node(input: &mut Input<'_>) -> io::Result<Node> {
 }
 
 /// Parses `bytes` as each part of the cache. Panics if the result does not survive a round trip.
+#[cfg(feature = "sim")]
 pub fn fuzz(bytes: &[u8]) {
     if let Ok(items) = item::decode(bytes) {
         let encoded = item::encode(&items);

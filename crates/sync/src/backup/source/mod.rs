@@ -25,4 +25,6 @@ mod walk;
 
 pub(crate) use inspect::{Pair, Shape};
 pub(crate) use progress::Step;
-pub(crate) use rounds::{Options, Outcome, Source, back_up};
+#[cfg(feature = "sim")]
+pub(crate) use rounds::back_up;
+pub(crate) use rounds::{Options, Outcome, Source};

@@ -134,6 +134,7 @@ struct Tally {
 }
 
 /// Makes one run without a question.
+#[cfg(feature = "sim")]
 pub(crate) fn back_up<D: BackupDisk>(
     disk: &D,
     destination: &dyn Destination,

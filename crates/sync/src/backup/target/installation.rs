@@ -19,7 +19,7 @@ use crate::backup::catalog::encoding::invalid;
 use crate::backup::catalog::{Body, Entry, Next, Packs, Root, Trees};
 use crate::folder::{BackupDisk, is_full};
 use crate::merge::RelPath;
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 /// Makes the `changes` part of the head. `dirty` has what the batch has written.
 pub(super) fn install<D: BackupDisk>(

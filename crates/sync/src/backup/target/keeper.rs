@@ -13,7 +13,7 @@ use super::manifests;
 use crate::backup::catalog::{Body, Entry};
 use crate::folder::{BackupDisk, Manifest, Store, WHOLE, hash, store};
 use crate::merge::{ContentId, RelPath};
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 /// In `.sync`. It lists the versions that no run has, for `restore --reverted`.
 const REVERTED: &str = "reverted.jsonl";

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::index::Stamp;
 use crate::merge::{ContentId, RelPath, WallTime};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// The time of a call. The engine's clock is stale between two steps, so the next step sets it.
 #[derive(Clone, Copy)]

@@ -4,7 +4,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::folder::{Difference, MAX_CHUNK};
 use crate::merge::{ChunkId, ContentId, EventId, Known, MAX_BATCH};
-use netbelt_protocols::wire::{Wire, WireError, take_sized};
+use netbelt_wire::{Wire, WireError, take_sized};
 
 /// Maximum size of a message in bytes.
 pub const MAX_MESSAGE: usize = MAX_BATCH + 64;

@@ -10,7 +10,7 @@ use super::message::Message;
 use super::patch::signature_len;
 use crate::folder::MAX_CHUNK;
 use crate::merge::{ChunkId, ContentId, EventId};
-use netbelt_protocols::wire::{Wire, WireError, put_sized, take_sized};
+use netbelt_wire::{Wire, WireError, put_sized, take_sized};
 
 const OFFER: EventId = EventId(*b"netbelt sync-peer: patches, zstd");
 const GET_PATCH: u8 = 14;
@@ -57,6 +57,7 @@ impl Packet {
     }
 
     /// Returns `None` for a packet that only peers with an offer exchange.
+    #[cfg(feature = "sim")]
     pub(crate) fn into_message(self) -> Option<Message> {
         match self {
             Self::Plain(message) => Some(message),

@@ -14,7 +14,7 @@ use super::packet::Packet;
 use super::patch::{Guesses, signature};
 use super::window::Window;
 use crate::merge::{ChunkId, ContentId, EventId};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// Maximum number of separate event sequences that are recorded as rejected for one peer. The events of an honest device form a single
 /// sequence. Such a device starts another sequence only when its directory is copied or restored.

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// The window is as large as the chunks that have arrived within this time. It grows on each link with a shorter round trip.
 const PERIOD: Duration = Duration::from_secs(2);

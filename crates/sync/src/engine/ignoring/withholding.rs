@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::engine::shared::Shared;
 use crate::folder::FileSystem;
 use crate::merge::{ContentId, DeviceId, Entry, Recall, RelPath};
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 /// The contents that only ignored paths ever had, for one version of the rules.
 #[derive(Default)]

@@ -14,8 +14,8 @@ use crate::engine::scan::scanner::Hashing;
 use crate::engine::{Engine, Work};
 use crate::folder::FileSystem;
 use crate::merge::{DeviceId, RelPath};
-use netbelt_protocols::mutant;
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 /// Pause after a round that found files which cannot be synchronised.
 const RETRY_DELAY: Duration = Duration::from_millis(500);

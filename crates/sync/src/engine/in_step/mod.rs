@@ -13,7 +13,7 @@ use super::pending::Goal;
 use super::{Engine, Message, Notice};
 use crate::folder::FileSystem;
 use crate::merge::DeviceId;
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 impl<F: FileSystem> Engine<F> {
     /// Returns true if this directory and `peer` are both idle and have the same files. This directory rejects changes by read-only

@@ -7,7 +7,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::folder::{FileSystem, Kind, Stat};
 use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, WallTime};
-use netbelt_protocols::wire::{WireError, put_sized, take, take_sized};
+use netbelt_wire::{WireError, put_sized, take, take_sized};
 
 /// Target size in bytes of a frame (a checksummed group of records) in the index file.
 pub(super) const FRAME_BYTES: usize = 1 << 20;

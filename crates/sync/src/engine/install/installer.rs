@@ -14,8 +14,8 @@ use crate::engine::rules::Editor;
 use crate::engine::shared::Shared;
 use crate::folder::{FileSystem, Kind, Listing, Stat, is_absent, is_left_behind};
 use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, Step};
-use netbelt_protocols::mutant;
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 /// A temporary file with new content that is ready to be installed.
 pub(in crate::engine) struct Staged {

@@ -24,7 +24,7 @@ use super::transfer::backlog;
 use crate::folder::{FileSystem, WHOLE, is_absent};
 use crate::merge::{Entry, EventId, Recall, RelPath, Step, plan};
 use installer::{Available, Staged, StepOutcome, path_of};
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 /// Maximum number of install steps before other work can run. Tests use a small number to interleave the steps with other work.
 const MAX_STEPS: usize = if cfg!(test) { 3 } else { 1000 };

@@ -11,7 +11,7 @@ use crate::engine::shared::Shared;
 use crate::engine::transfer::fetch::Fetches;
 use crate::folder::{FileSystem, Kind};
 use crate::merge::{Entry, EventId, OnDisk, RelPath, Step};
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 /// Fewer entries are not worth a flush of the whole file system. Tests have small directories.
 const MIN_ENTRIES: usize = if cfg!(test) { 2 } else { 2 * MAX_SINGLE_FLUSHES };

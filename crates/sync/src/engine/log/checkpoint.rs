@@ -5,7 +5,7 @@
 use bytes::{Buf, BufMut, BytesMut};
 
 use crate::merge::{History, MAX_BATCH, Outline};
-use netbelt_protocols::wire::WireError;
+use netbelt_wire::WireError;
 
 /// The start of the file. The hash of the rest follows.
 const MAGIC: &[u8; 8] = b"nbcheck1";

@@ -16,7 +16,7 @@ use super::shared::Shared;
 use super::todo::{INSTALL_RETRY_DELAY, LocalChange};
 use crate::folder::FileSystem;
 use crate::merge::{Batch, Change, Entry, Node, OnDisk, Recall, RelPath};
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 /// Once this many local changes are queued, they are published without waiting for the scan to finish.
 pub(super) const PUBLISH_THRESHOLD: usize = 1000;

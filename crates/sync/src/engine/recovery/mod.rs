@@ -13,7 +13,7 @@ use super::leftovers;
 use super::shared::Shared;
 use crate::folder::{FileSystem, Kind, Stat, WHOLE, is_absent};
 use crate::merge::{Change, Disk, Entry, Event, OnDisk, Recall, RelPath};
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 /// The start of the name of a temporary file that marks an unfinished run of a backup, and so outlasts the engine.
 pub(crate) const RUN_MARK: &str = "run-";

@@ -17,8 +17,8 @@ use std::time::Duration;
 use super::index::Index;
 use crate::folder::{FileSystem, IgnoreRules, Kind, Level, RuleFile, Unreadable, remember, remembered};
 use crate::merge::{Entry, History, RelPath, original_of};
-use netbelt_protocols::mutant;
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 /// How long a removed rule stays in force.
 const GRACE: Duration = Duration::from_secs(10);

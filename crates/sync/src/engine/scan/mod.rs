@@ -25,8 +25,8 @@ use super::{Engine, Message};
 use crate::folder::FileSystem;
 use crate::merge::{RelPath, WallTime};
 use narrow::Narrow;
-use netbelt_protocols::mutant;
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 use scanner::WATCHER_LATENCY;
 use searches::{Need, Searches};
 

@@ -15,8 +15,8 @@ use crate::engine::shared::Shared;
 use crate::engine::state::delayed_files::{Wait, age};
 use crate::folder::{FileSystem, Kind, Stat};
 use crate::merge::RelPath;
-use netbelt_protocols::mutant;
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 const TEMPORARY_NAME: Wait = Wait { quiet: Duration::from_secs(3), limit: Duration::from_secs(10) };
 const BESIDE_IGNORED: Wait = Wait { quiet: Duration::from_millis(200), limit: Duration::from_secs(2) };

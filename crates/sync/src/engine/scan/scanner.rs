@@ -24,7 +24,7 @@ use crate::engine::todo::{BUSY_DELAY, Check, DEBOUNCE, LocalChange, Writer};
 use crate::folder::{FailedEntry, FileHasher, FileSystem, Kind, Listing, Manifest, Stat, WHOLE, is_absent};
 use crate::merge::path_map::PathMap;
 use crate::merge::{ContentId, Entry, OnDisk, PRIVATE, RelPath};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// Error message for a directory whose file system was unmounted or hidden by another mount.
 const NO_DISK: &str = "it is on another file system than before, and its files are missing, so it is not synchronised until they are \

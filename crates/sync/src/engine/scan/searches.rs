@@ -11,7 +11,7 @@ use crate::engine::shared::Shared;
 use crate::engine::todo::Check;
 use crate::folder::{FileSystem, Kind, Stat};
 use crate::merge::{Entry, RelPath, WallTime};
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 /// A ctime can be this far behind the clock, in nanoseconds, unless the file system stores whole seconds.
 const KERNEL_TICK: i64 = 20_000_000;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::engine::clock::{Clock, TIMESTAMP_GRANULARITY};
 use crate::merge::WallTime;
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 /// The clock could be set back and forth unseen while the engine sleeps, so a flush counts only for this time.
 const LIFETIME: Duration = Duration::from_secs(60);

@@ -9,7 +9,7 @@ use crate::engine::clock::Clock;
 use crate::engine::todo::Todo;
 use crate::folder::{FileSystem, Stat};
 use crate::merge::{RelPath, WallTime};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// A wait for something to stop changing.
 #[derive(Clone, Copy)]

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::merge::RelPath;
-use netbelt_protocols::mutant;
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 /// Minimum number of files in a mass deletion.
 const MIN_MASS_DELETION: usize = 10;

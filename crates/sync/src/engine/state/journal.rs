@@ -8,7 +8,7 @@ use ed25519_dalek::SigningKey;
 use crate::engine::log::Log;
 use crate::folder::FileSystem;
 use crate::merge::{Added, Author, Batch, Change, DeviceId, Event, EventId, History, Recall, RelPath, Tree, WallTime};
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 pub(in crate::engine) struct Journal<F: FileSystem> {
     key: SigningKey,

@@ -7,7 +7,7 @@ use super::old_files::OldFiles;
 use crate::engine::clock::Clock;
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 pub(in crate::engine) struct ScanState {
     delayed_files: DelayedFiles,

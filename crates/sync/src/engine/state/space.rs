@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::folder::{FileSystem, Item, reserve};
 use crate::merge::RelPath;
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A peer that keeps writing never reports the end of its scan.

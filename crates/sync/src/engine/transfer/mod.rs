@@ -25,7 +25,7 @@ use super::shared::Shared;
 use super::{Engine, Notice};
 use crate::folder::{FileSystem, Manifest, WHOLE};
 use crate::merge::{Author, Batch, ChunkId, ContentId, DeviceId, Entry, Event, EventId, NotAdded, Recall, RelPath};
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 use successors::SharedChunks;
 
 /// The access rights of devices. Disconnected devices are included, because their events can arrive through other peers.

@@ -24,7 +24,7 @@ use super::state::versions::Keep;
 use super::{Engine, Notice};
 use crate::folder::{FileSystem, Inventory, Item};
 use crate::merge::{ContentId, RelPath, WallTime};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 use restorer::Restore;
 use size::shortfall;
 

@@ -14,7 +14,7 @@ use super::text::{self, MAX_FILE_BYTES};
 use super::{editors, foreign};
 use crate::folder::{FailedEntry, FileSystem, Kind, Listing, Stat, is_absent};
 use crate::merge::{PRIVATE, RelPath, original_of};
-use netbelt_protocols::wire::{put_sized, take_sized};
+use netbelt_wire::{put_sized, take_sized};
 
 const MAX_LINKS: usize = 8;
 /// The file in `.sync` with the rules that were last in force.

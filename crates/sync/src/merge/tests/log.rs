@@ -242,6 +242,6 @@ proptest! {
         for batch in batches(&text).filter_map(Result::ok) {
             let _ = (batch.1.verify(), History::new().add(batch.1));
         }
-        let _ = <Known as netbelt_protocols::wire::Wire>::decode(Bytes::from(text));
+        let _ = <Known as netbelt_wire::Wire>::decode(Bytes::from(text));
     }
 }

@@ -26,8 +26,8 @@ use crate::merge::{DeviceId, RelPath};
 use crate::sim::disk::{Backup, Quirks, SimFile};
 use crate::sim::net::{Net, Peer, path, text_of};
 use netbelt_sim::faults::{Kind, Tally};
-use netbelt_sim::observe::facts;
 use netbelt_sim::scenario::{Experiment, Plan, Report, Violation, catch_panic};
+use netbelt_wire::trace::facts::facts;
 
 /// A power failure, which loses unsynced data.
 const POWER: Kind = Kind::Own("power");

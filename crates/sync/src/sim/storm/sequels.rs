@@ -5,8 +5,8 @@ use serde_json::json;
 use super::nights::Nights;
 use super::{BACKUP, FAULTS, MIRRORS, RUNS, Storm};
 use crate::sim::backups;
-use netbelt_sim::observe::facts;
 use netbelt_sim::scenario::{Plan, catch_panic};
+use netbelt_wire::trace::facts::facts;
 
 impl Storm {
     /// Checks that the mirrors end with the files of the first peer.

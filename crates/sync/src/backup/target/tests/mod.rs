@@ -9,11 +9,11 @@ use site::{Site, TIME, directory, entry, file, patch, symlink, upload};
 use super::layout::stored;
 use crate::backup::catalog::{Body, Ending, Entry, Head, Records, Special};
 use crate::backup::destination::{Destination, Move};
+use crate::engine::reverted_versions;
 use crate::folder::testing::{manifest, random, run_unprivileged, skips_portable};
 use crate::folder::{Disk, Manifest};
 use crate::merge::WallTime;
 use crate::sim::net::path;
-use crate::engine::reverted_versions;
 
 const LARGE: usize = 1200 << 10;
 

@@ -9,13 +9,13 @@ use crate::backup::destination::{Destination, Lane, Refusal, Survey};
 use crate::backup::expiry::{Periods, Retention};
 use crate::backup::reader::Reader;
 use crate::backup::target::{FirstTree, Known, Target, Terms, recover};
+use crate::engine::Keep;
 use crate::folder::attributes::Attributes;
 use crate::folder::testing::manifest;
 use crate::folder::{BackupDisk, Disk, Manifest};
 use crate::merge::{RelPath, WallTime};
 use crate::sim::disk::{Quirks, SimDisk};
 use crate::sim::net::path;
-use crate::engine::Keep;
 
 pub(super) const TIME: WallTime = WallTime(1_700_000_000_123_456_789);
 

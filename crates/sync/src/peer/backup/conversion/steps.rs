@@ -16,7 +16,7 @@ use crate::peer::clock::wall_time;
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::Home;
 use crate::peer::trusted_clock::TrustedClock;
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// Makes `home` a backup of `source` in format 2. The caller has the lock. This also serves a `.sync` that has only just been created.
 pub(in crate::peer) fn convert(home: &Home, tree: &mut FirstTree, source: String) -> Result<(), Error> {
