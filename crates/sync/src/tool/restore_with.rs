@@ -10,7 +10,7 @@ use crate::peer::backup::limits::Limits;
 use crate::peer::compare::Direction;
 use crate::peer::home::Home;
 use crate::peer::paths::{path_event, put_path};
-use crate::peer::with::{
+use crate::peer::with::{PartnerOptions, 
     Answer, Omitted, Outcome, Partner, RestoreOptions, Selection, Settings, Target, Terms, is_root,
 };
 use serde_json::json;
@@ -37,7 +37,8 @@ impl RemoteProgram {
             Settings::of(&setup::config(KEEP_ALL), true, Direction::ReceiveOnly, Vec::new(), Limits::default());
         let decide = Arc::new(|_: &_| Ok(Answer::default()));
         let terms = Terms { preference: None, is_interactive: false, decide, progress: bar.for_partner() };
-        self.partner(dir, target, settings, terms, output).await
+        let options = PartnerOptions { settings, terms, months: None, resets_rules: false, rules_for: None };
+self.partner(dir, target, options, output).await
     }
 }
 

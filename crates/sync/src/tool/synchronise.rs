@@ -158,7 +158,7 @@ async fn synchronise_one(
         printer = printer.for_once(tally.clone());
     }
     let rules = partner.as_ref().map_or(rules, |partner| partner.rules().to_vec());
-    if let Some(unchanged) = partner.as_ref().and_then(|partner| partner.unchanged) {
+    if let Some(unchanged) = partner.as_ref().and_then(|partner| partner.findings().unchanged) {
         announce(&run, &home, None, is_plain, ready_output)?;
         report_unchanged(unchanged, printer);
         return print_result(name_of_peers(&run, &home, &SyncStatus::default()));
@@ -177,7 +177,7 @@ async fn synchronise_one(
     }
     let port = if partner.is_some() { None } else { Some(open_port(&run).await?) };
     let has_peers = partner.is_some() || !home.trusted().map_err(of_sync)?.is_empty();
-    let yes_delete = partner.as_ref().and_then(|partner| partner.confirmed_deletions).or(run.yes_delete);
+    let yes_delete = partner.as_ref().and_then(|partner| partner.findings().confirmed_deletions).or(run.yes_delete);
     let config = Config { expects_peer: can_reach_peers && has_peers, yes_delete, ..config };
     if partner.is_none() || run.receive_only {
         add_rules(&home.root, &rules, run.receive_only).map_err(of_sync)?;
@@ -188,7 +188,7 @@ async fn synchronise_one(
     let start = if once.is_some() && partner.is_some() { Worker::start_unwatched } else { Worker::start };
     let mut printer = printer.with_stop(stop.clone());
     let on_event = move |event: &Event<'_>| printer.print(event);
-    let briefing = Briefing { pinned: rules, mirror: None, walk: partner.as_mut().and_then(|it| it.walk.take()) };
+    let briefing = Briefing { pinned: rules, mirror: None, walk: partner.as_mut().and_then(Partner::take_walk) };
     let mut worker = start(&home, config, &briefing, Box::new(on_event)).map_err(of_sync)?;
     if !has_peers {
         let dir = run.dir.display();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::peer::engine_thread::{Config, Event};
-use crate::peer::with::{AGENT, Mismatch, Partner, PartnerError, Settings, Target, Terms, agent};
+use crate::peer::with::{PartnerOptions, AGENT, Mismatch, Partner, PartnerError, Settings, Target, Terms, agent};
 use netbelt_base::ssh::{self, Program};
 use serde_json::json;
 use tokio::time::timeout;
@@ -35,23 +35,21 @@ pub(super) async fn partner_of(
 ) -> Result<Partner, Failure> {
     let settings = Settings::of(config, is_once, run.direction(), run.lines(&run.dir)?, run.history.into());
     let terms = Terms { progress: bar.for_partner(), ..FirstMeeting::of(run, target, output).terms() };
-    let mut partner = run.remote.partner(&run.dir, target, settings, terms, output).await?;
-    partner.months = run.history.months();
-    partner.resets_rules = run.rules.reset_rules;
+    let mut options = PartnerOptions { settings, terms, months: run.history.months(), resets_rules: run.rules.reset_rules, rules_for: None };
     if !run.send_only {
         let rules = run.rules.clone();
         let dir = run.dir.clone();
         let direction = run.direction();
         let rules_for =
             move |other: &Path| rules.lines(&dir, Scope::Partner(other), direction).map_err(|why| why.to_string());
-        partner.rules_for = Some(Box::new(rules_for));
+        options.rules_for = Some(Box::new(rules_for));
     }
-    Ok(partner)
+    run.remote.partner(&run.dir, target, options, output).await
 }
 
 /// Returns the message for a backup whose command omits rules of the previous run.
 pub(super) fn omitted_options(partner: &Partner) -> Option<String> {
-    let options = Some(partner.omitted_options.join(" ")).filter(|options| !options.is_empty())?;
+    let options = Some(partner.findings().omitted_options.join(" ")).filter(|options| !options.is_empty())?;
     Some(format!(
         "the previous run had {}, which still applies: repeat it, or end it with --reset-rules",
         netbelt_cli::escape::harmless(&options)
@@ -63,8 +61,7 @@ impl RemoteProgram {
         &self,
         dir: &Path,
         target: &Target,
-        settings: Settings,
-        terms: Terms,
+        options: PartnerOptions,
         output: &Output,
     ) -> Result<Partner, Failure> {
         let program = Program::new(AGENT.name, self.bring, self.remote_path.clone());
@@ -78,7 +75,7 @@ impl RemoteProgram {
                 tracing::warn!("{name}: {text}");
             }
         });
-        Partner::new(dir, target.clone(), program, settings, terms, on_warning)
+        Partner::new(dir, target.clone(), program, options, on_warning)
             .await
             .map_err(|error| failure(error, dir))
     }

@@ -33,7 +33,7 @@ pub use continuous::{Continuous, Ending, Observer};
 pub use error::PartnerError;
 pub use meeting::{Answer, Meeting, Preference, Terms};
 pub use messages::Settings;
-pub use partner::{AGENT, BackupEvent, BackupJob, BackupRun, Partner, Unchanged, Verified};
+pub use partner::{AGENT, BackupEvent, BackupJob, BackupRun, Findings, Partner, PartnerOptions, Unchanged, Verified};
 pub use restore::{Outcome, Owners, RestoreOptions, Selection};
 pub use side::{Mismatch, check_new};
 pub use target::Target;

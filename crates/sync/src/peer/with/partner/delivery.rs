@@ -67,7 +67,7 @@ impl Partner {
         let arrival = Arrival { root: root.clone(), is_prepared, is_remote: false, patience: START_TIMEOUT };
         let stopper = Stopper(Arc::default());
         let control = Arc::clone(&stopper.0);
-        let rate = self.settings.rate;
+        let rate = self.options.settings.rate;
         let run = move || {
             let local = Local::new(Receiver::open(arrival, order)?, rate, &control);
             let result = work(&local);
@@ -87,7 +87,7 @@ impl Partner {
         order: Order,
         work: impl FnOnce(&dyn Destination) -> io::Result<T> + Send + 'static,
     ) -> Result<io::Result<T>, PartnerError> {
-        let pace = Pace { rate: self.settings.rate, compresses: self.settings.compresses };
+        let pace = Pace { rate: self.options.settings.rate, compresses: self.options.settings.compresses };
         // After a lost connection, the previous agent keeps the lock until it notices that.
         let patience = if self.has_lost_agent { 2 * MAX_SILENCE } else { START_TIMEOUT };
         let query = Query::Deliver(Delivery { version: wire::VERSION, order, pace, patience });

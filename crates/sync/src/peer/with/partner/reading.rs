@@ -58,7 +58,7 @@ impl Partner {
             is_backup: sides.there.is_backup() && !selections.iter().any(|selection| selection.reverted),
             form: Form { with_attributes: true, compresses: options.compresses && self.target.host.is_some() },
             options,
-            progress: self.terms.progress.clone(),
+            progress: self.options.terms.progress.clone(),
         };
         let done = restore.run(&mut ssh, selections, report).await;
         self.finish(ssh, done).await
@@ -91,7 +91,7 @@ impl Partner {
         let (mut ssh, sides) = self.greet().await?;
         self.check_prepared(&sides)?;
         let verified = async {
-            send(&mut ssh.input, &Query::Verify { reports_progress: self.settings.reports_progress }).await?;
+            send(&mut ssh.input, &Query::Verify { reports_progress: self.options.settings.reports_progress }).await?;
             let differences = receive_list(&mut ssh.output.0).await?.into_iter().map(|(Name(path), what)| (path, what));
             let (amount, is_damaged) = receive_within(LONG_TIMEOUT, &mut ssh.output.0).await?;
             Ok(Verified { differences: differences.collect(), amount, is_damaged, is_backup: sides.there.is_backup() })

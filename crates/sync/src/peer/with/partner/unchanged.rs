@@ -25,7 +25,7 @@ impl Partner {
     /// Returns the id of the other directory, if this is a run of `once` that repeats an earlier one in both directions.
     pub(super) fn routine_peer(&self, Sides { here, there, .. }: &Sides, home: &Home) -> Option<DeviceId> {
         let peer = there.id()?.parse().ok()?;
-        let is_routine = self.settings.is_once
+        let is_routine = self.options.settings.is_once
             && !self.has_started
             && self.direction() == Direction::Both
             && there.compares_at_rest
@@ -43,14 +43,14 @@ impl Partner {
         home: &Home,
         peer: DeviceId,
     ) -> Result<Option<Unchanged>, QueryError> {
-        let (began, settings, own) = (Instant::now(), self.settings.clone(), home.clone());
+        let (began, settings, own) = (Instant::now(), self.options.settings.clone(), home.clone());
         let query = Query::PeerAtRest { settings: settings.clone(), id: home.id().to_string() };
         messages::send(&mut ssh.input, &query).await?;
         let check = move || at_rest::check_two_way(&own, (settings.keep(), settings.copies()), &settings.rules, peer);
         let (walk, record) = messages::in_thread(check).await?;
         let digest: Option<[u8; 32]> = messages::receive_within(LONG_TIMEOUT, &mut ssh.output.0).await?;
         let Some(record) = record.filter(|record| Some(record.digest) == digest) else {
-            self.walk = Some(walk);
+            self.findings.walk = Some(walk);
             return Ok(None);
         };
         messages::send(&mut ssh.input, &Query::PeerUnchanged).await?;
