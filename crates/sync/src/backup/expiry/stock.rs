@@ -20,7 +20,7 @@ use super::timeline::Occasion;
 use super::warning::Warning;
 use crate::backup::catalog::{Check, Ending, Head, Line, Packs, Records, Trees, make_directories};
 use crate::backup::old_items::{self, OldItems};
-use crate::engine::Keep;
+use crate::engine::{Keep, MaxSize};
 use crate::folder::{BackupDisk, FileSystem, Kind, is_absent, is_full, reserve, store};
 use crate::merge::{ContentId, RelPath};
 use netbelt_wire::mutant;
@@ -123,7 +123,7 @@ impl<D: BackupDisk> Stock<'_, D> {
             self.collect(decision, items, weighs.then_some(retention.keep), depth)?;
         self.note_collection(notes, depth);
 
-        let warnings = if retention.keep.bytes == Keep::DEFAULT_BYTES {
+        let warnings = if retention.keep.max_size() == MaxSize::Default {
             [Warning::RemovedForSpace, Warning::BeyondSpace]
         } else {
             [Warning::RemovedForSize, Warning::BeyondSize]

@@ -18,7 +18,7 @@ use super::view::{Node, Place, View};
 use crate::backup::catalog::{Entry, Root, empty_listing, pair_up};
 use crate::backup::tasks;
 use crate::folder::attributes::Attributes;
-use crate::folder::{BackupDisk, Directory, IgnoreRules, identity, is_absent};
+use crate::folder::{Skip, BackupDisk, Directory, IgnoreRules, identity, is_absent};
 use crate::merge::{PRIVATE, RelPath, WallTime};
 
 /// Editors and git remove or empty a file with rules for a moment, so fresh rules count only after this time.
@@ -342,7 +342,7 @@ impl<D: BackupDisk> Walk<'_, D> {
             rustix::fs::statfs(root.join(OsStr::from_bytes(path.as_bytes())))
                 .is_ok_and(|found| i128::from(found.f_type) as u32 == BTRFS)
         });
-        let is_covered = self.pinned.iter().any(|line| line == IgnoreRules::SKIP_MOUNTS)
+        let is_covered = Skip::Mounts.is_among(self.pinned)
             || path.join(b"any name").is_ok_and(|inside| self.admission.ignores(&inside, false));
         is_on_btrfs && !is_covered
     }

@@ -13,7 +13,7 @@ pub(super) mod restorer;
 pub(super) mod retention;
 mod room;
 pub(super) mod run;
-mod size;
+pub(super) mod size;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -26,7 +26,7 @@ use crate::folder::{FileSystem, Inventory, Item};
 use crate::merge::{ContentId, RelPath, WallTime};
 use netbelt_wire::time::Time;
 use restorer::Restore;
-use size::shortfall;
+use size::{MaxSize, shortfall};
 
 /// Maximum number of old versions that are removed before other work can run.
 const REMOVALS_PER_STEP: usize = 100;
@@ -89,7 +89,7 @@ impl<F: FileSystem> Engine<F> {
         }
         self.cleaning = Some(Cleaning {
             keep,
-            has_default_size: keep.bytes == Keep::DEFAULT_BYTES,
+            has_default_size: keep.max_size() == MaxSize::Default,
             is_dry,
             is_quiet: false,
             is_forced: false,
@@ -179,7 +179,7 @@ impl<F: FileSystem> Engine<F> {
         }
         if self.cleaning.is_none() && self.next_limit_at().is_some_and(|at| now >= at) {
             self.size_limit.next_at = now + LIMIT_INTERVAL;
-            if self.shared.versions.limits().bytes == Keep::DEFAULT_BYTES
+            if self.shared.versions.limits().max_size() == MaxSize::Default
                 && shortfall(&self.shared.disk).is_ok_and(|it| it == 0)
             {
                 // Nothing would go, and the list of a large store is slow.

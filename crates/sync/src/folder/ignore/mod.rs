@@ -24,4 +24,5 @@ pub(crate) use link::LinkRules;
 pub use matching::IgnoreRules;
 pub(crate) use matching::{Level, Reason, RuleFile, is_in_repository};
 pub(crate) use read::{Unreadable, remember, remembered};
+pub(crate) use skips::Skip;
 pub(crate) use text::matches_name;

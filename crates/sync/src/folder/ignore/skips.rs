@@ -1,6 +1,6 @@
 //! The directories whose entries a backup leaves out for `--exclude-caches` and `--one-file-system`.
 
-use super::matching::{Foreign, IgnoreRules, Rank, RuleFile, Skips};
+use super::matching::{Foreign, Rank, RuleFile, Skips};
 use crate::folder::{FileSystem, Kind, MOUNT_POINT_BIT};
 use crate::merge::RelPath;
 
@@ -8,10 +8,41 @@ const TAG: &str = "CACHEDIR.TAG";
 /// The start of a tag, by <https://bford.info/cachedir/>.
 const SIGNATURE: &[u8] = b"Signature: 8a477f597d28d172789f06886806bc55";
 
+/// An option that leaves out the entries of some directories.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Skip {
+    Caches,
+    Mounts,
+}
+
+impl Skip {
+    /// Returns the form in which the option is stored among the pinned rules. Earlier releases read it as a comment.
+    pub(crate) const fn line(self) -> &'static str {
+        match self {
+            Self::Caches => "#exclude-caches",
+            Self::Mounts => "#one-file-system",
+        }
+    }
+
+    pub(crate) fn of_line(line: &str) -> Option<Self> {
+        [Self::Caches, Self::Mounts].into_iter().find(|skip| skip.line() == line)
+    }
+
+    pub(crate) fn is_among(self, pinned: &[String]) -> bool {
+        pinned.iter().any(|line| line == self.line())
+    }
+
+    pub(crate) const fn option(self) -> &'static str {
+        match self {
+            Self::Caches => "--exclude-caches",
+            Self::Mounts => "--one-file-system",
+        }
+    }
+}
+
 impl Skips {
     pub(super) fn of(pinned: &[String]) -> Self {
-        let has = |line: &str| pinned.iter().any(|other| other == line);
-        Self { caches: has(IgnoreRules::SKIP_CACHES), mounts: has(IgnoreRules::SKIP_MOUNTS) }
+        Self { caches: Skip::Caches.is_among(pinned), mounts: Skip::Mounts.is_among(pinned) }
     }
 
     /// Returns the rules that empty `directory`. A mount point and a tag stay, because a restored system needs them.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 pub(in crate::peer) use crate::backup::expiry::REMOVED_FOR_SPACE;
 use crate::backup::expiry::{Periods, Retention};
-use crate::engine::Keep;
+use crate::engine::{Keep, MaxSize};
 use crate::folder::Inventory;
 use crate::merge::WallTime;
 use crate::peer::clock::{ago, wall_time};
@@ -16,8 +16,6 @@ use crate::peer::home::{Home, read_json, write_json};
 
 const FILE: &str = "limits.json";
 pub const DEFAULT: Keep = Keep { age: Duration::from_secs(30 * 24 * 3600), bytes: Keep::DEFAULT_BYTES };
-/// Stands for a `--max-size` that names the default's number. Unlike a further field, this survives a run of an earlier release.
-const NAMED_DEFAULT: u64 = DEFAULT.bytes + 1;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Minimum interval between two warnings of `sync-peer run` about the same limit.
 pub(in crate::peer) const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
@@ -37,7 +35,7 @@ pub struct Limits {
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Stored {
-    /// Its size is that of a [`Keep`].
+    /// Its size has the form of [`MaxSize::encode`].
     limits: Limits,
     /// 0.4.0 stored no limits. An unknown age removes nothing, until the default age has passed since this time.
     since: WallTime,
@@ -49,17 +47,12 @@ impl Limits {
     }
 
     fn bytes(self) -> Option<u64> {
-        self.max_size.map(|bytes| if bytes == DEFAULT.bytes { NAMED_DEFAULT } else { bytes })
-    }
-
-    /// Returns the `--max-size` that leads to the [`Keep::bytes`] `bytes`, or `None` for the default.
-    pub fn max_size_of(bytes: u64) -> Option<u64> {
-        (bytes != DEFAULT.bytes).then_some(if bytes == NAMED_DEFAULT { DEFAULT.bytes } else { bytes })
+        self.max_size.map(|bytes| MaxSize::Given(bytes).encode())
     }
 
     pub fn stored(home: &Home) -> Result<Self, Error> {
         let limits = read_json::<Stored>(&home.file(FILE))?.map(|stored| stored.limits).unwrap_or_default();
-        Ok(Self { max_size: limits.max_size.and_then(Self::max_size_of), ..limits })
+        Ok(Self { max_size: limits.max_size.and_then(|bytes| MaxSize::decode(bytes).given()), ..limits })
     }
 
     /// Returns the limits that apply to a backup in a run with these options.

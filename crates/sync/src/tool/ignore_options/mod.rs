@@ -13,7 +13,7 @@ use crate::peer::compare::Direction;
 use clap::Args;
 use netbelt_base::text;
 
-use crate::folder::IgnoreRules;
+use crate::folder::{Skip, IgnoreRules};
 use crate::tool::remedies::of_sync;
 pub(super) use given::join_signed_rules;
 use given::{CommandLine, Given, Syntax};
@@ -102,8 +102,8 @@ impl IgnoreOptions {
         };
         let flags = [
             (is_backup, IgnoreRules::BACKUP),
-            (self.exclude_caches, IgnoreRules::SKIP_CACHES),
-            (self.one_file_system, IgnoreRules::SKIP_MOUNTS),
+            (self.exclude_caches, Skip::Caches.line()),
+            (self.one_file_system, Skip::Mounts.line()),
             (self.gitignore, IgnoreRules::INCLUDE_GIT),
         ];
         let mut lines: Vec<_> =

@@ -1,6 +1,6 @@
 //! Keeps the rules of a backup's previous run that a command omits, because one of them may protect a secret.
 
-use crate::folder::IgnoreRules;
+use crate::folder::{Skip, IgnoreRules};
 
 /// Where the rules of the previous run were stored.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,8 +32,7 @@ pub(super) fn keep(lines: &mut Vec<String>, earlier: &[String], store: Store, so
         let option = match (line.as_str(), file) {
             (negation, _) if negation.starts_with('!') && (is_repeated || store == Store::Link) => None,
             (IgnoreRules::INCLUDE_GIT, None) => Some("--gitignore".to_owned()),
-            (IgnoreRules::SKIP_CACHES, _) => Some("--exclude-caches".to_owned()),
-            (IgnoreRules::SKIP_MOUNTS, _) => Some("--one-file-system".to_owned()),
+            (other, _) if let Some(skip) = Skip::of_line(other) => Some(skip.option().to_owned()),
             (other, _) if other.starts_with(['!', '#']) && other != IgnoreRules::INCLUDE_GIT => continue,
             (_, Some(file)) => Some(format!("--exclude-file '{file}'")),
             (rule, None) => Some(format!("--ignore '{rule}'")),
