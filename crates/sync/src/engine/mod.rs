@@ -126,9 +126,9 @@ pub use troubles::Trouble;
 use troubles::Troubles;
 pub(crate) use versions::present::{Present, ROUNDING};
 use versions::restorer::Restorer;
-pub use versions::size::MaxSize;
 pub(crate) use versions::retention::expired_until;
 pub(crate) use versions::run::{RunFiles, RunState};
+pub use versions::size::MaxSize;
 use versions::{Cleaning, SizeLimit, keep_copies};
 
 /// Start-up parameters of the engine.

@@ -93,7 +93,7 @@ pub(super) fn status(origin: &Origin) -> Result<(Vec<Value>, String), Failure> {
         let (stored, in_force) =
             (Limits::stored(own).map_err(of_sync)?, Limits::default().in_force(own).map_err(of_sync)?);
         let keep = stored.keep.map(|_| in_force.age);
-let max_size = in_force.max_size().given();
+        let max_size = in_force.max_size().given();
         let unknown = || "not stored yet".to_owned();
         let age = keep.map_or_else(unknown, |age| match age.as_secs() {
             seconds @ 1.. if seconds % 86_400 == 0 => format!("{}d", seconds / 86_400),

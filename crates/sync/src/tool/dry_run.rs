@@ -29,6 +29,7 @@ pub(super) async fn dry_run(run: &Run, output: &Output) -> Result<(), Failure> {
             Ok((meeting, is_first)) => {
                 print(&meeting.actions, None, output)?;
                 partner
+                    .findings()
                     .warnings
                     .iter()
                     .chain(&with::omitted_options(&partner))

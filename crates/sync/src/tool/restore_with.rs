@@ -10,8 +10,8 @@ use crate::peer::backup::limits::Limits;
 use crate::peer::compare::Direction;
 use crate::peer::home::Home;
 use crate::peer::paths::{path_event, put_path};
-use crate::peer::with::{PartnerOptions, 
-    Answer, Omitted, Outcome, Partner, RestoreOptions, Selection, Settings, Target, Terms, is_root,
+use crate::peer::with::{
+    Answer, Omitted, Outcome, Partner, PartnerOptions, RestoreOptions, Selection, Settings, Target, Terms, is_root,
 };
 use serde_json::json;
 
@@ -38,7 +38,7 @@ impl RemoteProgram {
         let decide = Arc::new(|_: &_| Ok(Answer::default()));
         let terms = Terms { preference: None, is_interactive: false, decide, progress: bar.for_partner() };
         let options = PartnerOptions { settings, terms, months: None, resets_rules: false, rules_for: None };
-self.partner(dir, target, options, output).await
+        self.partner(dir, target, options, output).await
     }
 }
 

@@ -15,6 +15,7 @@ use crate::peer::engine_thread::{Config, Event};
 use crate::peer::home::{Home, is_locked};
 use crate::peer::rate::RateLimiter;
 use crate::peer::status::SyncStatus;
+use crate::peer::with::Partner;
 use crate::peer::with::Unchanged;
 use crate::peer::worker::{Briefing, Worker, wait_until_all_blocked};
 use tokio::net::TcpListener;

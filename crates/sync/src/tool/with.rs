@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::peer::engine_thread::{Config, Event};
-use crate::peer::with::{PartnerOptions, AGENT, Mismatch, Partner, PartnerError, Settings, Target, Terms, agent};
+use crate::peer::with::{AGENT, Mismatch, Partner, PartnerError, PartnerOptions, Settings, Target, Terms, agent};
 use netbelt_base::ssh::{self, Program};
 use serde_json::json;
 use tokio::time::timeout;
@@ -35,7 +35,13 @@ pub(super) async fn partner_of(
 ) -> Result<Partner, Failure> {
     let settings = Settings::of(config, is_once, run.direction(), run.lines(&run.dir)?, run.history.into());
     let terms = Terms { progress: bar.for_partner(), ..FirstMeeting::of(run, target, output).terms() };
-    let mut options = PartnerOptions { settings, terms, months: run.history.months(), resets_rules: run.rules.reset_rules, rules_for: None };
+    let mut options = PartnerOptions {
+        settings,
+        terms,
+        months: run.history.months(),
+        resets_rules: run.rules.reset_rules,
+        rules_for: None,
+    };
     if !run.send_only {
         let rules = run.rules.clone();
         let dir = run.dir.clone();
@@ -75,9 +81,7 @@ impl RemoteProgram {
                 tracing::warn!("{name}: {text}");
             }
         });
-        Partner::new(dir, target.clone(), program, options, on_warning)
-            .await
-            .map_err(|error| failure(error, dir))
+        Partner::new(dir, target.clone(), program, options, on_warning).await.map_err(|error| failure(error, dir))
     }
 }
 

@@ -18,7 +18,7 @@ use super::view::{Node, Place, View};
 use crate::backup::catalog::{Entry, Root, empty_listing, pair_up};
 use crate::backup::tasks;
 use crate::folder::attributes::Attributes;
-use crate::folder::{Skip, BackupDisk, Directory, IgnoreRules, identity, is_absent};
+use crate::folder::{BackupDisk, Directory, Skip, identity, is_absent};
 use crate::merge::{PRIVATE, RelPath, WallTime};
 
 /// Editors and git remove or empty a file with rules for a moment, so fresh rules count only after this time.

@@ -48,8 +48,8 @@ impl Keep {
     pub const DEFAULT_BYTES: u64 = if cfg!(test) { 1 << 20 } else { 10 << 30 };
 
     pub const fn max_size(self) -> MaxSize {
- MaxSize::decode(self.bytes)
-}
+        MaxSize::decode(self.bytes)
+    }
 
     /// Returns the size to which old versions of `stored` bytes must shrink. By default, only as many go as end a shortage of space.
     pub(crate) fn size_limit(self, disk: &impl FileSystem, stored: u64) -> io::Result<u64> {

@@ -13,7 +13,7 @@ use crate::peer::compare::Direction;
 use clap::Args;
 use netbelt_base::text;
 
-use crate::folder::{Skip, IgnoreRules};
+use crate::folder::{IgnoreRules, Skip};
 use crate::tool::remedies::of_sync;
 pub(super) use given::join_signed_rules;
 use given::{CommandLine, Given, Syntax};

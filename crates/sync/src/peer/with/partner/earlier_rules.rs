@@ -1,6 +1,6 @@
 //! Keeps the rules of a backup's previous run that a command omits, because one of them may protect a secret.
 
-use crate::folder::{Skip, IgnoreRules};
+use crate::folder::{IgnoreRules, Skip};
 
 /// Where the rules of the previous run were stored.
 #[derive(Clone, Copy, PartialEq, Eq)]
