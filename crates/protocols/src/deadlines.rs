@@ -1,6 +1,7 @@
 //! Lets a state machine track many deadlines with a single timer.
 
-use crate::protocol::{Effects, Protocol, Time};
+use crate::protocol::{Effects, Protocol};
+use netbelt_wire::time::Time;
 
 /// Keeps one timer set for the earliest of many deadlines. The caller stores the deadlines themselves.
 ///

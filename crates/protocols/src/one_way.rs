@@ -12,7 +12,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::protocol::{Protocol, Time};
+use crate::protocol::Protocol;
+use netbelt_wire::time::Time;
 
 /// States that the sender is up, and has no two-way link with the receiver.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

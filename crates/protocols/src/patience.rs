@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
-use crate::mutant;
-use crate::protocol::{Observation, Time};
+use crate::protocol::Observation;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 /// The most that silences add to a timeout, beyond one round trip. It covers two retransmission timeouts of TCP.
 const MAX_ALLOWANCE: Duration = Duration::from_millis(650);

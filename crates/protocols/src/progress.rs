@@ -8,11 +8,12 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
-use crate::mutant;
 use crate::patience::{MAX_ROUND_TRIP, Peak};
-use crate::protocol::{Effect, Effects, Observation, PART_BYTES, Protocol, Report, Time};
+use crate::protocol::{Effect, Effects, Observation, PART_BYTES, Protocol, Report};
 use netbelt_wire::defaults::{DISK_STALL_TIMEOUT, LASTING_LAG, REQUEST_TIMEOUT};
+use netbelt_wire::mutant;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 /// Data that arrives more slowly is no progress. In bytes per second.
 const MIN_RATE: u32 = 8 << 10;

@@ -11,10 +11,11 @@ use std::time::Duration;
 
 use netbelt_protocols::kv::StoreNode;
 use netbelt_protocols::kv::command::{EncodedRequest, Operation, SessionRequest};
-use netbelt_protocols::protocol::{Protocol, Time};
+use netbelt_protocols::protocol::Protocol;
 use netbelt_protocols::replica::{self, Replica};
 use netbelt_protocols::{raft, replicated};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use serde::Serialize;

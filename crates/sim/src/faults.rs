@@ -5,7 +5,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 

@@ -23,7 +23,8 @@ use super::firewall::{self, FIREWALL, Leadership, Walled};
 use super::observe::Observable;
 use super::trace::Keep;
 use super::world::{Network, Occurrence, Spawn, World};
-use netbelt_protocols::protocol::{Protocol, Time};
+use netbelt_protocols::protocol::Protocol;
+use netbelt_wire::time::Time;
 use netbelt_wire::trace::event::Moment;
 
 /// A livelock is reported if a node takes more steps than this per second of virtual time. Busy nodes take under a fifth as many.

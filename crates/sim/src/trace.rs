@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Write};
 
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 use netbelt_wire::trace::event::{Moment, What};
 
 /// Selects how much of a simulation the trace records.

@@ -222,7 +222,8 @@ mod tests {
     use crate::net::driver::Driver;
     use crate::net::links::Links;
     use crate::net::writer::NoJournal;
-    use netbelt_protocols::protocol::{Effects, Input, NoRecord, Time};
+    use netbelt_protocols::protocol::{Effects, Input, NoRecord};
+    use netbelt_wire::time::Time;
     use netbelt_wire::{WireError, at_end};
 
     const TEST_PROTOCOL: PeerProtocol = PeerProtocol { name: "netbelt-parrot", number: 7 };

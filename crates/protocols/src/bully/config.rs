@@ -8,8 +8,8 @@ use std::time::Duration;
 use thiserror::Error;
 
 use super::types::{Id, Rule};
-use crate::mutant;
 use netbelt_wire::defaults::{BULLY_GRACE, BULLY_HEARTBEAT, BULLY_TIMEOUT};
+use netbelt_wire::mutant;
 
 /// Configuration of a node. All fields except `id`, `peers` and `drains` must be the same on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,9 +7,10 @@ use super::contact::for_main_lane;
 use super::message::{Body, Event, Promise, Reason, Timer};
 use super::state::{Bully, Role};
 use super::types::{Id, Term};
-use crate::mutant;
 use crate::one_way::Pinging;
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 impl Bully {
     /// Makes this node the leader and announces it to all peers. In classic mode, this starts a new term. In quorum mode, the vote request

@@ -10,9 +10,10 @@ use std::time::Duration;
 use super::message::{Promise, Reason};
 use super::state::{Bully, Role};
 use super::types::{Id, Term};
-use crate::mutant;
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
+use netbelt_wire::mutant;
 use netbelt_wire::quorum::majority;
+use netbelt_wire::time::Time;
 
 /// Limits the term from a wrong clock to one that the peers accept.
 const MAX_CLOCK_TERM: u64 = (1 << 31) - 1;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::types::{Id, Rule, Term};
-use crate::protocol::Time;
+use netbelt_wire::time::Time;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Message {

@@ -5,9 +5,10 @@ use std::time::Duration;
 use super::message::{Body, Message};
 use super::state::{Bully, Role};
 use super::types::{Id, Term};
-use crate::mutant;
 use crate::one_way::{Ping, Pinging, is_overdue};
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 impl Pinging for Bully {
     fn message_of(ping: Ping) -> Message {

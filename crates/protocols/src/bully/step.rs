@@ -8,7 +8,8 @@ use super::state::{Bully, Role};
 use super::types::{Id, Term};
 use super::{contact, invariants};
 use crate::one_way::Pinging;
-use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Time};
+use crate::protocol::{Audience, Effects, Input, Observation, Protocol};
+use netbelt_wire::time::Time;
 
 impl Protocol for Bully {
     type Peer = Id;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::config::Limits;
 use super::endpoint::{Endpoint, Source};
-use crate::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// Size of the largest response, which fills a datagram.
 const MAX_RESPONSE_BYTES: u64 = 1_472;

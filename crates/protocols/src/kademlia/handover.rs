@@ -15,8 +15,8 @@ use super::items::Items;
 use super::message::{Contact, Method};
 use super::table::{Change, K, Table};
 use super::trickle::Trickle;
-use crate::mutant;
-use crate::protocol::Time;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 /// Each routing table change starts a scan for stored items that other nodes need. If this many scans are already pending, the node starts
 /// no new scan. It then relies on the other nodes that store the same items.

@@ -11,8 +11,8 @@ use super::endpoint::{Endpoint, Source};
 use super::id::Id;
 use super::item::{Item, Signed};
 use super::message::Refusal;
-use crate::mutant;
-use crate::protocol::Time;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 /// By default, a node deletes an item that no client has renewed within this time (BEP 44).
 pub const LIFETIME: Duration = Duration::from_secs(2 * 60 * 60);

@@ -11,7 +11,7 @@ use super::probes::Probes;
 use super::table::Table;
 use super::token::Tokens;
 use super::votes::Votes;
-use crate::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// A lookup suspects a Sybil attack if the eighth-closest node is this many times closer to the target than usual. False alarms occur once
 /// in 1,000 lookups.

@@ -9,7 +9,7 @@ use rand_chacha::rand_core::Rng;
 use super::config::Limits;
 use super::endpoint::{Endpoint, Family};
 use super::id::{Distance, Id};
-use crate::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// A peer expires unless it announces itself again within this time. BitTorrent clients announce every 15 to 30 minutes.
 const PEER_LIFETIME: Duration = Duration::from_secs(45 * 60);

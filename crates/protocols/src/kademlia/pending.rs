@@ -8,7 +8,7 @@ use super::endpoint::{Endpoint, Family};
 use super::id::Id;
 use super::lookup::LookupQuery;
 use super::storing::Step;
-use crate::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// How long after sending a query the node still accepts a late response.
 pub(super) const LATE_RESPONSE_LIMIT: Duration = Duration::from_secs(10);

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::endpoint::Endpoint;
 use super::id::Id;
-use crate::protocol::Time;
+use netbelt_wire::time::Time;
 
 pub(super) const PROBE_INTERVAL: RangeInclusive<Duration> = Duration::from_secs(15)..=Duration::from_secs(25);
 /// Each of up to `MAX_LOST` addresses of a list is probed within this many rounds.

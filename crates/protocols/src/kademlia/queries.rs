@@ -12,7 +12,8 @@ use super::lookup::QueryKind;
 use super::message::{Body, Contact, Message, Method, Query, Refusal, Reply, Want};
 use super::node::Kademlia;
 use super::pending::{LATE_RESPONSE_LIMIT, PendingQuery, Purpose, State, Transaction};
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
+use netbelt_wire::time::Time;
 
 /// Maximum number of pending queries. This is enough for all chunks of a large value, and needs only a few megabytes.
 const MAX_PENDING_QUERIES: usize = 1 << 16;

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use super::endpoint::{Endpoint, Source};
 use super::pending::{Transaction, free_if_empty};
-use crate::mutant;
-use crate::protocol::Time;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 /// Average interval between two queries to one address, which allows four queries per second.
 const CHARGE: Duration = Duration::from_millis(250);

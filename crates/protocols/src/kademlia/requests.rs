@@ -11,8 +11,9 @@ use super::pending::{PendingQuery, Purpose, SearchId, State};
 use super::search::SearchState;
 use super::storing::{Step, StoreState};
 use super::table::K;
-use crate::mutant;
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 /// Number of known nodes with which a search starts. The closest eight are not enough, because all of them may be offline.
 const INITIAL_CANDIDATES: usize = 3 * K;

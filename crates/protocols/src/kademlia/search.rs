@@ -11,8 +11,8 @@ use super::lookup::{Lookup, LookupQuery, QueryKind};
 use super::message::{Contact, Method, Reply};
 use super::storing::ENOUGH_COPIES;
 use super::table::K;
-use crate::mutant;
-use crate::protocol::Time;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 /// Number of nodes that must respond without the item before a search reports the item as missing. The closest nodes alone are not enough,
 /// because they may have joined the network after the item was stored.

@@ -4,8 +4,8 @@
 
 use super::api::{Place, Store, Stored, count_nodes};
 use super::message::{Contact, Method, Refusal, Reply};
-use crate::mutant;
-use crate::protocol::Time;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 /// Number of attempts of each query.
 const ATTEMPTS: u8 = 2;

@@ -17,8 +17,8 @@ use rand_chacha::rand_core::Rng;
 use super::endpoint::Endpoint;
 use super::id::{Distance, Id};
 use super::message::Contact;
-use crate::mutant;
-use crate::protocol::Time;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 /// Kademlia's k: the size of a bucket and the number of copies of an item. Mainline uses 8 (BEP 5).
 pub(super) const K: usize = 8;

@@ -11,8 +11,8 @@ use siphasher::sip::SipHasher24;
 
 use super::endpoint::Endpoint;
 use super::id::Id;
-use crate::mutant;
-use crate::protocol::Time;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 /// Interval at which the secret for write tokens is replaced. Tokens made with the previous secret stay valid (BEP 5).
 const ROTATION_INTERVAL: Duration = Duration::from_secs(5 * 60);

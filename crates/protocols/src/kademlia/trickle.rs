@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::id::{Distance, Id};
 use super::message::Contact;
 use super::table::{K, Table};
-use crate::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// Average interval between the queries that one recipient gets from all holders together.
 const SHARED_INTERVAL: Duration = Duration::from_secs(1);

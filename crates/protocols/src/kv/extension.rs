@@ -19,8 +19,8 @@ use super::leases::{Lease, LeaseId, Leases, SavedLease, check_ttl};
 use super::record::Record;
 use super::staging::Staging;
 use super::store::{Store, Switch};
-use crate::mutant;
 use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
+use netbelt_wire::mutant;
 use netbelt_wire::{WireError, put_sized};
 
 pub(super) const EXTENSION_BYTES: usize = 8 * 7 + 1 + 4 + 64 + 16;

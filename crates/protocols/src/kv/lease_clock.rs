@@ -9,9 +9,9 @@ use super::entry::Entry;
 use super::leases::{MAX_TICK, MIN_TICK_INTERVAL, TICK_INTERVAL};
 use super::retention::Retention;
 use super::state::State;
-use crate::mutant;
-use crate::protocol::Time;
 use crate::replicated::{Agenda, Standing};
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 /// This node's part in the clock. It is not replicated.
 #[derive(Debug, Default)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::store::Store;
 use crate::memory::{HistoryRoom, Limits};
-use crate::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// Number of samples in a window.
 const SAMPLES: u32 = 32;

@@ -8,7 +8,7 @@ use super::changes::{Position, Step};
 use super::past::latest_steps;
 use super::store::Store;
 use super::txn::Span;
-use crate::mutant;
+use netbelt_wire::mutant;
 
 /// Following a link misses the cache, so it takes about as long as scanning this many steps. A key takes as long as one.
 const LINK_WORK: usize = 4;

@@ -12,7 +12,7 @@ use super::leases::{LeaseId, MAX_ENDS_PER_TICK};
 use super::past::Past;
 use super::state::State;
 use super::txn::Span;
-use crate::mutant;
+use netbelt_wire::mutant;
 
 impl State {
     /// Runs tasks until none is left, or `budget` is used up.

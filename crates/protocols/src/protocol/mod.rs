@@ -33,7 +33,8 @@
 //! use std::time::Duration;
 //!
 //! use crate::host::{Host, Output};
-//! use crate::protocol::{Effects, Input, Protocol, Time};
+//! use crate::protocol::{Effects, Input, Protocol};
+//! use netbelt_wire::time::Time;
 //!
 //! /// Counts received messages, and responds with the count once the count is durable.
 //! struct Counter(u64);
@@ -77,7 +78,7 @@ use std::fmt::{self, Debug};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-pub use netbelt_wire::time::Time;
+use netbelt_wire::time::Time;
 
 #[cfg(test)]
 pub(crate) mod testing;

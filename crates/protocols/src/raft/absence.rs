@@ -6,8 +6,9 @@
 use super::progress::Progress;
 use super::state::{Presence, Raft};
 use super::types::Index;
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 impl Raft {
     /// Notes that `peer` runs. Round trips recur in each heartbeat interval, so an idle node also frees its log here.

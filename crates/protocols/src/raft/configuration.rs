@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use thiserror::Error;
 
 use super::seat::Seat;
-use crate::mutant;
+use netbelt_wire::mutant;
 use netbelt_wire::node_id::NodeId;
 use netbelt_wire::quorum::{majority, reached_by_majority};
 

@@ -7,7 +7,8 @@ use std::collections::VecDeque;
 
 use super::configuration::Configuration;
 use super::types::{Entry, Index, Payload, Position, Term};
-use crate::{memory, mutant};
+use crate::memory;
+use netbelt_wire::mutant;
 
 /// Memory of an entry beyond its size: its slot in the queue, and the allocation of its command.
 pub(crate) const ENTRY_MEMORY: usize = 128;

@@ -7,9 +7,10 @@ use super::reason::Reason;
 use super::role::Role;
 use super::state::Raft;
 use super::types::{Entry, Payload, Position};
-use crate::mutant;
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
+use netbelt_wire::mutant;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 impl Raft {
     /// Returns the latest configuration in the log, whether or not it is committed.

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use super::message::{InstallSnapshot, Round};
 use super::types::{Index, Position};
-use crate::mutant;
-use crate::protocol::Time;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 /// This takes 0.1 s at 5 Mbit/s.
 const BACKLOG_BYTES: usize = 64 << 10;

@@ -9,9 +9,10 @@ use super::reads::{ReadIndexRequest, Reader};
 use super::role::{Follower, Role};
 use super::state::Raft;
 use super::types::Index;
-use crate::mutant;
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
+use netbelt_wire::mutant;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 impl Raft {
     /// Queues a read until the leader has confirmed its leadership. Drops the read if no leader is known.

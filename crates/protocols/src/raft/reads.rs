@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use super::message::{Round, Ticket};
 use super::types::Index;
-use crate::protocol::Time;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct LeaderReads {

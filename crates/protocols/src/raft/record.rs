@@ -11,7 +11,7 @@ use thiserror::Error;
 use super::configuration::Configuration;
 use super::log::Log;
 use super::types::{Entry, Index, Position, Term};
-use crate::mutant;
+use netbelt_wire::mutant;
 use netbelt_wire::node_id::NodeId;
 
 /// One change of the persistent state. Recovery replays the records, oldest first.

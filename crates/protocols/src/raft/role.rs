@@ -8,8 +8,8 @@ use super::message::{InstallSnapshot, Round, Ticket};
 use super::progress::Progress;
 use super::reads::{FollowerReads, LeaderReads};
 use super::types::Index;
-use crate::protocol::Time;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Role {

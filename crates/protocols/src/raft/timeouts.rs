@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::types::Term;
-use crate::mutant;
 use crate::progress::Disk;
+use netbelt_wire::mutant;
 
 /// The election timeout stops growing after this number of consecutive failed elections.
 const MAX_FAILED_ELECTIONS: u32 = 4;

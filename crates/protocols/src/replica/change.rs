@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use super::node::Replica;
 use super::record::{Promise, Record};
 use super::types::{Entry, Epoch, Payload, Position, Term};
-use crate::mutant;
 use crate::protocol::Effects;
+use netbelt_wire::mutant;
 use netbelt_wire::quorum::majority;
 
 /// The cluster in which a data directory was last used, and the directory's standing in it.

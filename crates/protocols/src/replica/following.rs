@@ -7,9 +7,10 @@ use super::record::Record;
 use super::role::{Leadership, Objection, Role};
 use super::types::{Entry, Epoch, Offset, Payload, Position, Rule};
 use crate::kv::command::SessionRequest;
-use crate::mutant;
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
+use netbelt_wire::mutant;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 impl Replica {
     pub(super) fn on_append(&mut self, now: Time, from: NodeId, append: Append, out: &mut Effects<Self>) {

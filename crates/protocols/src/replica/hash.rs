@@ -10,8 +10,9 @@ use super::node::Replica;
 use super::parts::{RunningHash, Work};
 use super::role::Role;
 use super::types::{Offset, Payload, Position, StateHash};
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 /// Delay between hashing two chunks of the state. A chunk takes a few hundred microseconds, so hashing uses at most 10 % of the time.
 const REPLICA_HASH_PAUSE: Duration = Duration::from_millis(5);

@@ -3,7 +3,7 @@
 use super::node::Replica;
 use super::role::Role;
 use super::types::Rule;
-use crate::mutant;
+use netbelt_wire::mutant;
 
 /// Panics if the state of the node is inconsistent.
 pub fn check_local(node: &Replica) {

@@ -8,8 +8,8 @@ use thiserror::Error;
 
 use super::types::{Entry, Epoch, Offset, Position, StateHash, Term};
 use crate::kv::command::{EncodedRequest, Operation, Outcome};
-use crate::protocol::Time;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Message {

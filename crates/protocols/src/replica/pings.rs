@@ -4,10 +4,11 @@ use super::message::{Body, Message};
 use super::node::Replica;
 use super::role::Role;
 use super::types::{Offset, Position, Rule, Term};
-use crate::mutant;
 use crate::one_way::{Ping, Pinging, is_overdue};
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
+use netbelt_wire::mutant;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 impl Pinging for Replica {
     fn message_of(ping: Ping) -> Message {

@@ -16,9 +16,10 @@ use super::role::{Flow, Role};
 use super::types::{Offset, Payload, Replication, Rule};
 use crate::kv::entry::Entry;
 use crate::kv::state::State;
-use crate::mutant;
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
+use netbelt_wire::mutant;
 use netbelt_wire::quorum::majority;
+use netbelt_wire::time::Time;
 
 /// How long a follower's read waits for the commit of entries that have arrived. Their writers may have been answered already.
 const COMMIT_WAIT: Duration = Duration::from_millis(50);

@@ -12,9 +12,10 @@ use super::node::Replica;
 use super::record::Promise;
 use super::role::Role;
 use super::types::{Offset, Position, Rule, Term};
-use crate::mutant;
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
+use netbelt_wire::mutant;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 impl Replica {
     /// Makes a node rejoin that has no stored vote. Only the founders of a cluster may skip this.

@@ -7,9 +7,10 @@ use super::node::Replica;
 use super::record::Record;
 use super::role::{Flow, Progress, Role};
 use super::types::{Entry, Epoch, Offset, Payload, Position, Term};
-use crate::mutant;
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
+use netbelt_wire::mutant;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 /// On a measured link, a probe carries no entries that are larger, because they might have to be sent again.
 const MAX_PROBE_BYTES: usize = 16 << 10;

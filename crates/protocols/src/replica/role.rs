@@ -9,8 +9,8 @@ use crate::kv::command::EncodedRequest;
 use crate::kv::restore::Restorer;
 use crate::kv::state::State;
 use crate::kv::view::ViewId;
-use crate::protocol::Time;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 #[derive(Clone, Debug)]
 pub(super) enum Role {

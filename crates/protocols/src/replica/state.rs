@@ -9,8 +9,9 @@ use super::role::Role;
 use super::types::{Offset, Payload};
 use crate::kv::command::Outcome;
 use crate::kv::entry::Entry;
-use crate::mutant;
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 impl Replica {
     /// Applies the committed entries, and responds to the requests that wait for them.

@@ -4,8 +4,9 @@ use super::message::{Body, Reason, Timer};
 use super::node::Replica;
 use super::role::{Role, Transfer};
 use super::types::{Rule, Term};
-use crate::protocol::{Effects, Time};
+use crate::protocol::Effects;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 /// In a leadership transfer, the leader pauses writes only when its successor lacks at most this many entries. The pause is then short.
 const MAX_SUCCESSOR_LAG: u64 = 1000;

@@ -5,10 +5,11 @@ use super::message::{Event, RequestError};
 use super::node::{Origin, Replicated};
 use super::snapshots::{Delay, Incoming, Install};
 use crate::memory::Growth;
-use crate::mutant;
-use crate::protocol::{Effects, Input, Time};
+use crate::protocol::{Effects, Input};
 use crate::raft::{self, Body, Position, Term};
+use netbelt_wire::mutant;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 /// Sending snapshots to followers.
 impl<A: Application> Replicated<A> {

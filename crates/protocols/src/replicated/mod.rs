@@ -21,9 +21,10 @@
 //! | the application's own writes and reports, prompt commits | [`duties`](self) |
 //! | memory | [`limits`](self) |
 
-use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Report, Time};
+use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Report};
 use crate::raft::{self, Raft};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 mod application;
 mod backups;

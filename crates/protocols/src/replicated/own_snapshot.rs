@@ -5,9 +5,10 @@ use super::message::{Answer, Event, RequestError, RequestId, Timer};
 use super::node::Replicated;
 use super::snapshots::OwnSnapshot;
 use crate::memory::Written;
-use crate::protocol::{Effects, Input, Time};
+use crate::protocol::{Effects, Input};
 use crate::raft;
 use netbelt_wire::defaults::SNAPSHOT_PAUSE;
+use netbelt_wire::time::Time;
 
 impl<A: Application> Replicated<A> {
     pub(super) fn begin_snapshot_if_due(&mut self, now: Time, out: &mut Effects<Self>) {

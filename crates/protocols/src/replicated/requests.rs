@@ -3,10 +3,11 @@
 use super::application::{Application, Tag};
 use super::message::{Administration, Answer, Ask, Command, Event, Message, RequestError, RequestId};
 use super::node::{Origin, Replicated, Request, Stage, Work};
-use crate::mutant;
-use crate::protocol::{Effects, Input, Time};
+use crate::protocol::{Effects, Input};
 use crate::raft::{self, Refusal, Term};
+use netbelt_wire::mutant;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 /// Accepting and submitting requests.
 impl<A: Application> Replicated<A> {

@@ -13,10 +13,10 @@ use bytes::Bytes;
 use super::application::Application;
 use super::message::RequestId;
 use crate::memory::{Limits, Written};
-use crate::protocol::Time;
 use crate::raft::{ENTRY_MEMORY, InstallSnapshot, Term};
 use crate::snapshot::{SnapshotError, ViewId};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 /// The snapshots in progress, and the counters that trigger the next local snapshot.
 #[derive(Debug)]

@@ -5,8 +5,8 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 
-use crate::protocol::Time;
 use netbelt_wire::Wire;
+use netbelt_wire::time::Time;
 
 pub(crate) fn encoded(wire: &impl Wire) -> Bytes {
     let mut out = BytesMut::new();

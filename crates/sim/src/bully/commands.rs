@@ -12,7 +12,7 @@ use rand_chacha::rand_core::Rng;
 use crate::faults::{Kind, draw_within};
 use crate::world::World;
 use netbelt_protocols::bully::{Bully, Command, Config, Id, RoleName, Term};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// A simulated fault: the leader's command exits by itself, and the leader resigns.
 pub(super) const RESIGN: Kind = Kind::Own("resign");

@@ -35,7 +35,7 @@ use crate::firewall::{FIREWALL, Leadership};
 use crate::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::world::{Occurrence, Spawn, World};
 use netbelt_protocols::bully::{Bully, Config, Event, Id, Reason, RoleName, Rule, Term};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// Time limit for agreeing on a leader after the faults end: four times the longest timeout.
 pub const RECOVERY: Duration = Duration::from_secs(6);

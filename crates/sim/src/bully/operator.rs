@@ -12,7 +12,7 @@ use crate::faults::{Kind, Schedule, draw_rate, pick};
 use crate::scenario::Plan;
 use crate::world::{Spawn, World};
 use netbelt_protocols::bully::{Bully, Config, Id, Term, keeps_majority};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// A simulated fault: a minority of the nodes, or all of them, restart with empty disks.
 pub(super) const WIPE: Kind = Kind::Own("wipe");

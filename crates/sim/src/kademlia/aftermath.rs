@@ -11,7 +11,7 @@ use rand_chacha::rand_core::Rng;
 use super::witness::Witness;
 use crate::world::World;
 use netbelt_protocols::kademlia::{Endpoint, Family, Id, StoredItem};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// Time to wait after a restart or after the last node has joined, so that the nodes can pass their items on to closer nodes.
 const SETTLE: Duration = Duration::from_secs(20);

@@ -31,7 +31,7 @@ use crate::world::{Occurrence, Spawn, World};
 use netbelt_protocols::kademlia::{
     Command, Config, Endpoint, Event, Family, Found, Id, Item, LIFETIME, Limits, RequestId, Search, Store, Stored,
 };
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// Time limit for finding all items after the faults end. The limit is long because nodes refresh sparse buckets only every 15 minutes.
 pub const RECOVERY: Duration = Duration::from_secs(40 * 60);

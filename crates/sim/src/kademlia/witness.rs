@@ -9,7 +9,8 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use netbelt_protocols::kademlia::{
     Body, Command, Config, Contact, Endpoint, Event, Family, Id, Kademlia, Message, Method, Reply, StoredItem, Timer,
 };
-use netbelt_protocols::protocol::{Effect, Effects, Input, NoRecord, Protocol, Time};
+use netbelt_protocols::protocol::{Effect, Effects, Input, NoRecord, Protocol};
+use netbelt_wire::time::Time;
 
 /// Size of the largest response in bytes. Used to convert the rate limit from responses to bytes.
 const MAX_RESPONSE_BYTES: u64 = 1472;

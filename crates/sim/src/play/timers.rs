@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::playable::{Playable, Tick};
 use super::words::node_number;
 use crate::script::{Nodes, split};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 use netbelt_wire::trace::event::What;
 
 /// Length of a timer that a script lets run out first, relative to the shortest other timer.

@@ -218,8 +218,9 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use netbelt_protocols::protocol::{Effect, Effects, Input, Protocol, Time};
+    use netbelt_protocols::protocol::{Effect, Effects, Input, Protocol};
     use netbelt_protocols::raft::{Checkpoint, Config, Configuration, HardState, Payload};
+    use netbelt_wire::time::Time;
 
     fn n(number: usize) -> NodeId {
         NodeId::numbered(number)

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use netbelt_protocols::protocol::{Protocol, Time};
+use netbelt_protocols::protocol::Protocol;
 use netbelt_protocols::raft::{Config, Entry, Raft, Record};
 use netbelt_protocols::replicated::{Administration, Answer, Event, RequestError, RequestId};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 use crate::observe::Observable;
 use crate::world::World;

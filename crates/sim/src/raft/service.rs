@@ -6,7 +6,6 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::{Config, Entry, Payload, Raft, Record};
 use netbelt_protocols::replicated::json::{InJson, JsonCommand, JsonQuery, JsonReply};
 use netbelt_protocols::replicated::{
@@ -14,6 +13,7 @@ use netbelt_protocols::replicated::{
 };
 use netbelt_protocols::state_machine::JsonMachine;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 use rand_chacha::rand_core::Rng;
 use serde::Serialize;
 use serde_json::Value;

@@ -22,10 +22,10 @@ use netbelt_protocols::founding::{self, Introduction, Verdict};
 use netbelt_protocols::kv::command::{Operation, SessionRequest};
 use netbelt_protocols::kv::request::{Read, Reply};
 use netbelt_protocols::kv::{KeyValue, StoreNode};
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::{self};
 use netbelt_protocols::replicated::{Answer, Ask, Command, Event, RequestError, RequestId};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 /// Interval between rounds of handshakes and client requests.
 const TICK: Duration = Duration::from_millis(20);

@@ -8,9 +8,9 @@ use rand_chacha::rand_core::Rng;
 use super::ledger::Ledger;
 use crate::faults::draw_within;
 use crate::world::World;
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::replica::{Command, Position, Rejected, Replica};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 /// Time needed to save rolled-back writes durably in a file.
 const SAVE_LATENCY: std::ops::RangeInclusive<Duration> = Duration::ZERO..=Duration::from_millis(40);

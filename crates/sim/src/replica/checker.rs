@@ -6,11 +6,11 @@ use bytes::Bytes;
 
 use super::chains::{Chains, Write};
 use super::disks::Disk;
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::replica::{
     Config, Epoch, Event, Offset, Position, Promise, Record, Replica, Replication, RoleName, Rule, Term,
 };
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 /// The guarantees that follow from the election rule and the replication mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -43,13 +43,13 @@ use crate::firewall::{FIREWALL, Leadership};
 use crate::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::world::{Occurrence, Spawn, World};
 use netbelt_protocols::kv::command::Operation;
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::replica::{
     Answer, Ask, Command, Config, Event, Offset, Position, Rejected, Replica, Replication, RequestError, RequestId,
     RoleName, Rule, Scaling, Term,
 };
 use netbelt_wire::node_id::NodeId;
 use netbelt_wire::quorum::majority;
+use netbelt_wire::time::Time;
 
 /// After the faults end, every node must serve a new write within this time. The value is ten times the longest election timeout.
 pub const RECOVERY: Duration = Duration::from_secs(3);

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::chains::Chains;
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::replica::{Epoch, Offset, Position};
+use netbelt_wire::time::Time;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ledger {

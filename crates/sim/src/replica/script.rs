@@ -15,12 +15,13 @@ use super::clients::ask_to_write;
 use super::observe::{MESSAGE_TYPES, entry_facts, entry_text, text};
 use crate::script::{Alarm, Answer, Field, Late, LostWrite, Nodes, Scripted, Words, switch};
 use netbelt_protocols::kv::command::Operation;
-use netbelt_protocols::protocol::{Input, Time};
+use netbelt_protocols::protocol::Input;
 use netbelt_protocols::replica::{
     Answer as Told, Ask, Command, Config, Entry, Event, Offset, Position, Record, Rejected, Replica, Replication,
     RequestError, RequestId, RoleName, Rule, Term, Timer, invariants,
 };
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 use netbelt_wire::trace::facts::{Facts, Look, facts, object};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);

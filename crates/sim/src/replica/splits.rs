@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use crate::faults::{Kind, draw_within};
 use crate::world::World;
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::replica::{Config, Replica, RoleName};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 pub(super) struct Splits {
     next_at: Time,

@@ -8,7 +8,8 @@ use super::answer::{Answer, Unmet};
 use super::network::{Cargo, Sent};
 use super::nodes::{Nodes, Scripted};
 use super::words::{Link, Words};
-use netbelt_protocols::protocol::{Protocol, Time};
+use netbelt_protocols::protocol::Protocol;
+use netbelt_wire::time::Time;
 use netbelt_wire::trace::event::{Flight, What};
 use netbelt_wire::trace::facts::{Look, facts};
 

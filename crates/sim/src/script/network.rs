@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::words::Link;
 use crate::observe::Observable;
 use crate::trace::Trace;
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 use netbelt_wire::trace::event::{Flight, Loss, What};
 use netbelt_wire::trace::facts::Label;
 use netbelt_wire::trace::json;

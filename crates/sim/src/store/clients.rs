@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use netbelt_protocols::kv::request::{Read, Rejection, Reply, Request};
 use netbelt_protocols::kv::{Operation, SessionId, SessionRequest};
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::replicated::{self, Ask, RequestError, RequestId};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 use super::contender::Contender;
 use super::journal::{Call, Journal, Question, Return, Seen, Sight};

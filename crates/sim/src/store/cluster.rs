@@ -21,11 +21,11 @@ use std::time::Duration;
 use netbelt_protocols::kv::StoreNode;
 use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::memory::{HistoryRoom, Limits};
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::progress::Window;
 use netbelt_protocols::raft::{self, Position};
 use netbelt_protocols::replicated::{self, Administration, Ask, RequestId};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 use rand_chacha::ChaCha8Rng;
 
 pub use super::checker::Figures;

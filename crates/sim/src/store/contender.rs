@@ -7,7 +7,7 @@ use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::lock::{self, Place};
 use netbelt_protocols::kv::request::{Reply, Request};
 use netbelt_protocols::kv::txn::{Compare, Delete, Get, Op, Put, Relation, Span, Target, Txn};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 use super::requests::Dice;
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use netbelt_protocols::kv::request::{Reply, Request};
 use netbelt_protocols::kv::{EncodedRequest, Operation};
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::{Entry, Position};
 use netbelt_protocols::replicated::{Answer, RequestError};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 use super::model::Event;
 

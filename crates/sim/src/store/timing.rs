@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use netbelt_protocols::kv::leases::{LeaseId, TICK_INTERVAL};
-use netbelt_protocols::protocol::Time;
 use netbelt_wire::defaults::ELECTION_TIMEOUT;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 use super::journal::Logged;
 use super::model::Lease;

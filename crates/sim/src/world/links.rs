@@ -8,8 +8,9 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use netbelt_protocols::protocol::{Observation, PART_BYTES, Protocol, Report, Time};
+use netbelt_protocols::protocol::{Observation, PART_BYTES, Protocol, Report};
 use netbelt_wire::defaults::RECONNECT;
+use netbelt_wire::time::Time;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 

@@ -58,7 +58,7 @@ pub(super) fn omitted_options(partner: &Partner) -> Option<String> {
     let options = Some(partner.findings().omitted_options.join(" ")).filter(|options| !options.is_empty())?;
     Some(format!(
         "the previous run had {}, which still applies: repeat it, or end it with --reset-rules",
-        netbelt_cli::escape::harmless(&options)
+        netbelt_base::escape::harmless(&options)
     ))
 }
 
@@ -91,7 +91,7 @@ pub(super) async fn close(partner: Partner, dir: &Path, must_confirm: bool) -> R
         return partner.close().await.map_err(|error| failure(error, dir));
     }
     if let Ok(Err(error @ PartnerError::Failed { .. })) = timeout(CLOSE_TIMEOUT, partner.close()).await {
-        tracing::warn!("{}", netbelt_cli::escape::harmless(&error.to_string()));
+        tracing::warn!("{}", netbelt_base::escape::harmless(&error.to_string()));
     }
     Ok(())
 }

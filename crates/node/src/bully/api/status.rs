@@ -15,7 +15,7 @@ use crate::net::writer::DiskMetrics;
 use crate::peering::roster::Roster;
 use netbelt_client::documents::{BullyPeer, BullyStatus, CommandState, Health, Name, Promised, Standing};
 use netbelt_protocols::bully::{Bully, Id, RoleName};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 /// Node state that is kept outside the Bully state machine.
 #[derive(Clone, Debug)]

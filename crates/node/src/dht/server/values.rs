@@ -29,7 +29,7 @@ use netbelt_base::line_reader::{Line, LineReader};
 use netbelt_base::threads;
 use netbelt_protocols::dht::record;
 use netbelt_protocols::kademlia::{Kademlia, LIFETIME, StoredItem};
-use netbelt_protocols::protocol::Time;
+use netbelt_wire::time::Time;
 
 const MAX_LINE_BYTES: usize = 4096;
 /// The file is compacted when it has more than `2 * items + SPARE_LINES` lines.

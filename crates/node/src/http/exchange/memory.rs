@@ -27,8 +27,8 @@ use crate::http::exchange::request::MAX_HEADER_BYTES;
 use crate::limits::budget::Budget;
 use crate::reply::{Body, Refusal, Reply};
 use netbelt_client::http::connection::transmission_time;
-use netbelt_protocols::mutant;
 use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use netbelt_wire::mutant;
 
 /// Timeout for the body of a request. A large body has longer while it keeps arriving.
 pub(crate) const BODY_TIMEOUT: Duration = Duration::from_secs(20);

@@ -12,9 +12,9 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use netbelt_protocols::one_way::{Ping, Pinging};
-use netbelt_protocols::protocol::Time;
 use netbelt_wire::Wire;
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 

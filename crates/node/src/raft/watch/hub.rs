@@ -10,7 +10,7 @@ use netbelt_protocols::kv::Store;
 use netbelt_protocols::kv::changes::Changes;
 use netbelt_protocols::kv::holds::Hold;
 use netbelt_protocols::kv::txn::Span;
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 use tokio::time::Instant;
 
 use super::index::Index;

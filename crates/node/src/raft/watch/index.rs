@@ -9,7 +9,7 @@ use std::mem;
 use bytes::Bytes;
 use netbelt_protocols::kv::Store;
 use netbelt_protocols::kv::txn::Span;
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 
 use super::catch_up::{CatchUp, Next, Slots};
 

@@ -21,11 +21,11 @@ use crate::peering::roster::Roster;
 use netbelt_client::documents::{
     Behind, Health, HealthCode, Lag, Name, ReplicaPeer, ReplicaStatus, Standing, Transfer,
 };
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::replica::{Config, FollowerStatus, PROTOCOL, Replica, Replication, RoleName, Rule};
 use netbelt_wire::defaults::LASTING_LAG;
 use netbelt_wire::node_id::NodeId;
 use netbelt_wire::quorum::majority;
+use netbelt_wire::time::Time;
 
 /// Maximum number of keys that `/status` lists.
 const STATUS_KEYS: usize = 1000;

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use netbelt_protocols::kv::command::SessionRequest;
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::replica::change::Past;
 use netbelt_protocols::replica::{self, PROTOCOL, Payload, Promise, Record, Recovery, Replica, Rule, StartError};
+use netbelt_wire::time::Time;
 use tokio::time::Instant;
 
 use super::change::Change;

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use crate::bully::{Body, Bully, Config, Id, Message, Reason, RoleName, Term, Timer};
 use crate::protocol::testing::{Bench, StepEffects};
-use crate::protocol::{Effects, Input, Observation, Protocol, Time};
+use crate::protocol::{Effects, Input, Observation, Protocol};
+use netbelt_wire::time::Time;
 
 const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)

@@ -8,7 +8,8 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::super::{Bully, Command, Config, Event, Id, Message, Promise, RoleName, Term};
 use crate::host::{Host, Output};
-use crate::protocol::{Input, Time};
+use crate::protocol::Input;
+use netbelt_wire::time::Time;
 
 /// A simulated cluster whose nodes are numbered from 1.
 pub(crate) struct Network {

@@ -7,7 +7,8 @@ use super::super::{
     invariants,
 };
 use super::network::Network;
-use crate::protocol::{Effect, Effects, Input, Protocol, Time};
+use crate::protocol::{Effect, Effects, Input, Protocol};
+use netbelt_wire::time::Time;
 
 pub(super) const fn at(ms: u64) -> Time {
     Time::after_epoch(Duration::from_millis(ms))

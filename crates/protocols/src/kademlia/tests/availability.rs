@@ -10,7 +10,7 @@ use crate::kademlia::{
     Body, Command, Config, Contact, Endpoint, Event, Family, Id, Item, Kademlia, LIFETIME, Limits, Method, Query,
     RequestId, Search, Store, StoredItem, Want,
 };
-use crate::protocol::Time;
+use netbelt_wire::time::Time;
 
 const MINUTE: Duration = Duration::from_secs(60);
 

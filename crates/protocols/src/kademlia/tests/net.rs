@@ -9,7 +9,8 @@ use crate::kademlia::{
     Body, Command, Config, Contact, Endpoint, Event, Family, Found, Item, Kademlia, Message, Place, Reply, RequestId,
     Search, Store, Stored,
 };
-use crate::protocol::{Input, Time};
+use crate::protocol::Input;
+use netbelt_wire::time::Time;
 
 const LATENCY: Duration = Duration::from_millis(10);
 /// libtorrent bans an address at 50 datagrams within ten seconds, and its own operations need 20 of them for responses.

@@ -3,9 +3,9 @@
 use bytes::Bytes;
 
 use super::node::{TestNode, at, config, entries, epoch, events, leader, sent_to, state_chunks};
-use crate::protocol::Time;
 use crate::protocol::testing::StepEffects;
 use crate::replica::{Body, Event, Offset, Position, Replica, Timer};
+use netbelt_wire::time::Time;
 
 fn chunk_numbers(effects: &StepEffects<Replica>) -> Vec<u64> {
     let number = |body| if let Body::Chunk(chunk) = body { Some(chunk.number) } else { None };

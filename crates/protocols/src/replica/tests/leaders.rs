@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use super::node::{TestNode, leader, n, sent_to};
 use crate::one_way::Pinging;
+use crate::protocol::Input;
 use crate::protocol::testing::StepEffects;
-use crate::protocol::{Input, Time};
 use crate::replica::{
     Ask, Body, Command, Config, Epoch, Event, Offset, Position, Promise, Record, Replica, Replication, RequestError,
     RequestId, RoleName, Rule, StateHash, Term, Timer,
 };
+use netbelt_wire::time::Time;
 
 /// Returns the configuration of node 1 in a cluster of size `nodes`. By default, the leader is chosen without voting.
 fn config(nodes: usize) -> Config {

@@ -7,9 +7,10 @@ use bytes::BytesMut;
 
 use super::node::{TestNode, at, config, entries, leader, n, sent_to};
 use crate::protocol::testing::StepEffects;
-use crate::protocol::{Input, Observation, Protocol, Time};
+use crate::protocol::{Input, Observation, Protocol};
 use crate::replica::{Body, Config, Message, Position, Replica, RoleName, Rule, Timer};
 use netbelt_wire::Wire;
+use netbelt_wire::time::Time;
 
 const TICK: Duration = Duration::from_millis(50);
 const DELAY: Duration = Duration::from_millis(200);

@@ -8,9 +8,10 @@ use super::super::{
 };
 use crate::kv::command::{EncodedRequest, Operation, SessionRequest};
 use crate::kv::state::State;
+use crate::protocol::Input;
 use crate::protocol::testing::{Bench, StepEffects};
-use crate::protocol::{Input, Time};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 pub(super) fn n(number: usize) -> NodeId {
     NodeId::numbered(number)

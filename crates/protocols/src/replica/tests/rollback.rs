@@ -4,12 +4,13 @@ use bytes::Bytes;
 
 use super::node::{TestNode, answers, at, config, entries, epoch, events, leader, n, sent_to, state_chunks};
 use crate::kv::command::{EncodedRequest, Operation};
+use crate::protocol::Input;
 use crate::protocol::testing::StepEffects;
-use crate::protocol::{Input, Time};
 use crate::replica::{
     Answer, Ask, Base, Body, Chunk, Command, Entry, Event, Offset, Payload, Position, Record, Rejected, Replica,
     RoleName, StateHash, Timer,
 };
+use netbelt_wire::time::Time;
 
 fn rejected(effects: &StepEffects<Replica>) -> Vec<Rejected> {
     events(effects, |event| if let Event::Rejected(rejected) = event { Some(rejected.clone()) } else { None })

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::json;
 
 use crate::observe::label_in_term;
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::{Event, Position, Term, Ticket};
 use netbelt_wire::defaults::REQUEST_TIMEOUT;
+use netbelt_wire::time::Time;
 use netbelt_wire::trace::facts::Label;
 
 #[derive(Clone, Default)]

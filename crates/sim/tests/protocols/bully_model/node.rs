@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use netbelt_protocols::bully::{Body, Bully, Config, Event, Id, Message, Promise, RoleName, Term, Timer};
-use netbelt_protocols::protocol::{Effect, Effects, Input, Protocol, Time};
+use netbelt_protocols::protocol::{Effect, Effects, Input, Protocol};
+use netbelt_wire::time::Time;
 
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub(crate) struct ModelNode {

@@ -13,13 +13,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use bytes::Bytes;
-use netbelt_protocols::protocol::{Effect, Effects, Input, Protocol, Time};
+use netbelt_protocols::protocol::{Effect, Effects, Input, Protocol};
 use netbelt_protocols::raft::progress::Window;
 use netbelt_protocols::raft::{
     Body, Checkpoint, Command, Config, Entry, Event, HardState, Index, Message, Payload, Position, Raft, Record,
     RoleName, Term, Ticket, Timer,
 };
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 use super::transcript::{Case, read};
 use super::{print_uncaptured, vectors};

@@ -9,8 +9,9 @@ use bendy::decoding::{Decoder, Object};
 use bytes::{Bytes, BytesMut};
 use netbelt_protocols::host::{Host, Output};
 use netbelt_protocols::kademlia::{Body, Config, Endpoint, Kademlia, Message};
-use netbelt_protocols::protocol::{Input, Time};
+use netbelt_protocols::protocol::Input;
 use netbelt_protocols::wire::bencode::check_canonical;
+use netbelt_wire::time::Time;
 use netbelt_wire::{Wire, WireError};
 
 /// Checks that netbelt and `bendy` agree on whether `bytes` are canonical bencode, except where netbelt's size limits apply.

@@ -6,11 +6,11 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::{
     Body, Change, Config, Configuration, Entry, HardState, Index, Message, Payload, Position, Record, Term, Timer,
 };
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 use stateright::{Model, Property};
 
 use crate::model::application::Applied;

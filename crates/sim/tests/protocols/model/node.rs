@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use netbelt_protocols::protocol::{Effect, Effects, Input, Protocol, Time};
+use netbelt_protocols::protocol::{Effect, Effects, Input, Protocol};
 use netbelt_protocols::raft::{
     Change, Command, Config, Event, Message, Raft, Record, Recovered, Recovery, RoleName, Ticket, Timer,
 };
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 use crate::model::application::{self, Applied};
 

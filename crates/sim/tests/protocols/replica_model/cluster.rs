@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use netbelt_protocols::kv::command::{Operation, SessionRequest};
-use netbelt_protocols::protocol::{Effects, Input, Observation, Protocol, Time};
+use netbelt_protocols::protocol::{Effects, Input, Observation, Protocol};
 use netbelt_protocols::replica::change::judge;
 use netbelt_protocols::replica::{
     Answer, Ask, Command, Event, Position, Replica, RequestId, RoleName, Rule, Term, Timer,
 };
 use netbelt_wire::node_id::NodeId;
 use netbelt_wire::quorum::majority;
+use netbelt_wire::time::Time;
 
 use super::node::{Node, Outputs, config};
 

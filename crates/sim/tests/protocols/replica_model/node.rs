@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use netbelt_protocols::protocol::{Effect, Effects, Input, Protocol, Time};
+use netbelt_protocols::protocol::{Effect, Effects, Input, Protocol};
 use netbelt_protocols::replica::change::Past;
 use netbelt_protocols::replica::{Command, Config, Event, Message, Record, Replica, Replication, Rule, Timer};
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 #[derive(Clone, Debug)]
 pub(super) struct Node {

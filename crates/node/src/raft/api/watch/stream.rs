@@ -16,8 +16,8 @@ use crate::raft::watch::{CatchUp, Hub, Next, ROUND_WORK, Registry, Served, Strea
 use crate::reply::BrokenOff;
 use netbelt_protocols::kv::Gone;
 use netbelt_protocols::kv::txn::Span;
-use netbelt_protocols::mutant;
 use netbelt_wire::defaults::CLIENT_STALL;
+use netbelt_wire::mutant;
 use netbelt_wire::sse;
 
 /// Maximum number of watchers served in one round, which takes about half a millisecond. The state machine can run between rounds.

@@ -8,7 +8,7 @@ use std::mem;
 use std::sync::Arc;
 
 use netbelt_protocols::kv::Store;
-use netbelt_protocols::mutant;
+use netbelt_wire::mutant;
 use tokio::sync::Notify;
 
 use super::page::Page;

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use netbelt_protocols::kv::Store;
 use netbelt_protocols::kv::changes::Step;
 use netbelt_protocols::kv::txn::Span;
-use netbelt_protocols::mutant;
 use netbelt_wire::defaults::MAX_KEY_BYTES;
+use netbelt_wire::mutant;
 
 use super::page::{Page, Piece};
 use crate::raft::etcd::convert::{key_value, revision, span};
