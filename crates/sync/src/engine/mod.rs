@@ -13,9 +13,10 @@
 //! | `install` | makes the disk match the merged tree (the files that result from all events) |
 //! | `versions` | keeps, restores and removes the files that were replaced |
 //!
-//! Along the way, `ignoring` keeps ignored files on their machine, `recovery` repairs what a crash has left, and `in_step` finds out whether a
-//! peer has the same files. The parts communicate through the state in `shared` and the queues in `todo`.
-//! `shared` is made of `index`, `rules`, `connection` and the types in `state`, which do not use the parts above.
+//! Along the way, `ignoring` keeps ignored files on their machine, `recovery` repairs what a crash has left, and
+//! `in_step` finds out whether a peer has the same files. The parts communicate through the state in `shared` and the
+//! queues in `todo`. That state is made of `index`, `rules`, `connection` and the types in `state`, which use none of
+//! the working parts.
 //!
 //! # Scheduling
 //!
@@ -37,6 +38,7 @@
 //!
 //! A new field of `Todo`, `Scanner`, `Shared` or [`Engine`] does not compile until it has a kind, a row and a trigger, or is listed as
 //! holding no work. Only a test that fills the queue shows that these are right.
+//! The fields of the types in `state` have no such check.
 //!
 //! The hash of a simulated run covers all goals and the next deadline at each step. A change that keeps the behaviour keeps this output:
 //!

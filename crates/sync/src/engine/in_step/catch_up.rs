@@ -1,4 +1,4 @@
-//! Runs the rounds of a [barrier](super::barrier).
+//! Runs the rounds of a [barrier](crate::engine::connection::barrier).
 
 use std::io;
 use std::time::Duration;
