@@ -20,7 +20,12 @@
 //! | 124 | timed out | `Deadline` |
 
 #[doc(inline)]
-pub use netbelt_cli::{
-    Common, Failure, Kind, Output, Tool, address::address, args::duration, escape::escaped, helpers::connect,
-    main_as_task as main,
-};
+pub use netbelt_base::escape::escaped;
+#[doc(inline)]
+pub use netbelt_cli::address::address;
+#[doc(inline)]
+pub use netbelt_cli::args::duration;
+#[doc(inline)]
+pub use netbelt_cli::helpers::connect;
+#[doc(inline)]
+pub use netbelt_cli::{Common, Failure, Kind, Output, Tool, main_as_task as main};

@@ -4,8 +4,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use netbelt_client as client;
-
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("cannot {0}")]
@@ -38,7 +36,7 @@ pub(crate) enum Error {
     #[error("{0} did not answer within {1:?}. Is it paused?")]
     Silent(String, Duration),
     #[error("{0}: {1}")]
-    Request(String, client::Error),
+    Request(String, netbelt_client::Error),
 }
 
 pub(crate) fn cannot(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> Error {

@@ -10,12 +10,13 @@ use bytes::{Bytes, BytesMut};
 use crc32c::{crc32c, crc32c_append};
 use netbelt_client::tls::{Key, Keyring};
 use netbelt_node::disk::Log;
-use netbelt_protocols::kv::backup::{BackupError, Header, Part, Reader, Writer};
+use netbelt_protocols::kv::backup::Writer;
 use netbelt_protocols::kv::entry::Entry;
 use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::kv::staging::{Plan, Restore, Scope};
 use netbelt_protocols::kv::{Operation, Outcome, Restorer, SessionId, SessionRequest, SnapshotError, State};
 use netbelt_protocols::{bully, kv, raft, replica, replicated};
+use netbelt_wire::backup::{BackupError, Header, Part, Reader};
 use netbelt_wire::node_id::NodeId;
 use netbelt_wire::{Wire, envelope};
 
@@ -141,7 +142,7 @@ fn check_state(mut state: State) {
     let view = state.open_view();
     assert_eq!(restore(std::iter::from_fn(|| state.next_chunk(view))).as_ref(), Ok(&state));
     let before = state.store().version();
-    let mut state = state.moved_and_skipped_to(1, before + kv::versions::GAP);
+    let mut state = state.moved_and_skipped_to(1, before + netbelt_wire::versions::GAP);
     for session in [Some(SessionId { client: "c".into(), sequence: 2 }), None] {
         let has_session = session.is_some();
         let operation = Operation::Set { key: "k".into(), value: "v".into(), condition: None };

@@ -5,9 +5,6 @@ use std::time::Duration;
 use netbelt_os::tcp::{Statistics, statistics};
 use tokio::net::TcpStream;
 
-#[doc(inline)]
-pub use netbelt_os::tcp::Info;
-
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TcpInfo {
     /// Number of segments retransmitted since the connection was opened.

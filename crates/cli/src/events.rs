@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::output::Stream;
-use super::stdio;
+use netbelt_base::stdio;
 use netbelt_base::threads;
 
 /// Maximum number of events that are queued for a slow reader.

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::signals::{Signal, Signals};
-use super::stdio;
 use super::{Failure, Output, args};
+use netbelt_base::stdio;
 
 /// How long to measure.
 #[derive(Clone, Copy, Debug, clap::Args)]

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::stdio;
+use netbelt_base::stdio;
 use netbelt_base::threads;
 
 const MAX_QUEUED_BYTES: usize = 1 << 20;

@@ -5,8 +5,9 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 
-use super::stdio;
-use super::{Failure, Kind, escape, journal, outlet};
+use super::{Failure, Kind, journal, outlet};
+use netbelt_base::escape;
+use netbelt_base::stdio;
 
 /// Number of bytes that `Output::results` collects before it writes them.
 pub(super) const BATCH_BYTES: usize = 64 << 10;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 
-pub(super) use netbelt_os::tcp::{Progress, is_pending, progress};
+use netbelt_os::tcp::is_pending;
 
 /// The kernel has no notification for acknowledgements.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(5);

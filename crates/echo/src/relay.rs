@@ -227,7 +227,8 @@ impl Link<'_> {
 
     /// Returns true if the client waits for a reply, or if a pump or a socket holds data.
     fn has_work(&self) -> bool {
-        let holds_data = |side| delivery::is_pending(side) || ioctl_fionread(side).is_ok_and(|unread| unread > 0);
+        let holds_data =
+            |side| netbelt_os::tcp::is_pending(side) || ioctl_fionread(side).is_ok_and(|unread| unread > 0);
         self.client.has_sent_last()
             || self.has_data.iter().any(|has_data| has_data.load(Ordering::Relaxed))
             || self.sides().into_iter().any(holds_data)
@@ -239,7 +240,7 @@ impl Link<'_> {
 
     /// Waits until no data has moved for `time` plus the delay.
     async fn quiet(&self, time: Duration) {
-        let progress = || (self.client.total_bytes(), self.sides().map(delivery::progress));
+        let progress = || (self.client.total_bytes(), self.sides().map(netbelt_os::tcp::progress));
         loop {
             let before = progress();
             Box::pin(tokio::time::sleep(time.saturating_add(self.delay))).await;

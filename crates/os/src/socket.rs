@@ -8,8 +8,6 @@ use std::os::unix::net::SocketAddr;
 use nix::net::if_::if_nametoindex;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 
-pub use crate::tcp::set_user_timeout;
-
 /// The longest path of a Unix socket in bytes, without its final zero.
 pub const MAX_UNIX_PATH: usize =
     size_of::<nix::libc::sockaddr_un>() - std::mem::offset_of!(nix::libc::sockaddr_un, sun_path) - 1;

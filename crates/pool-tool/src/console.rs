@@ -6,9 +6,10 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Notify;
 
-use netbelt_cli::escape::harmless;
+use netbelt_base::escape::harmless;
+use netbelt_base::stdio;
 use netbelt_cli::events::Events;
-use netbelt_cli::{journal, stdio};
+use netbelt_cli::journal;
 
 #[derive(Default)]
 pub(super) struct Console {

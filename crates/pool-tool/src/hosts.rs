@@ -10,8 +10,8 @@ use std::sync::{Arc, OnceLock};
 use netbelt_base::ssh::{Error, Program};
 
 use super::console::Console;
+use netbelt_base::escape::harmless;
 use netbelt_base::text;
-use netbelt_cli::escape::harmless;
 use netbelt_cli::{Failure, Kind, OrFail};
 use netbelt_pool::cure::{Curable, Cure};
 use netbelt_pool::family::MARKS;

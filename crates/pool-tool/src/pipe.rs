@@ -5,8 +5,8 @@ use std::io::{self, BufReader, Read};
 use std::num::NonZeroUsize;
 use std::os::unix::ffi::OsStrExt;
 
+use netbelt_base::stdio::Blocking;
 use netbelt_cli::Failure;
-use netbelt_cli::stdio::Blocking;
 use netbelt_pool::blocks::{Blocks, Boundary, Cut, WithoutBlankLines};
 
 use super::options::Options;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use super::cure::{Curable, Cure};
 use super::lines::Line;
-pub use super::list::Input;
+use super::list::Input;
 use super::list::{Dialect, Row, Rows};
 use netbelt_base::stdio::Blocking;
 use netbelt_wire::defaults::MAX_JOB_BYTES;

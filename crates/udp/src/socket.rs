@@ -3,7 +3,6 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-pub use netbelt_base::interfaces::own_interfaces;
 use netbelt_base::interfaces::{self, ip};
 use netbelt_os::udp::{self, ask_for_destinations};
 use nix::ifaddrs::getifaddrs;

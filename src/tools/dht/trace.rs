@@ -5,10 +5,10 @@ use std::io::Write;
 use netbelt_base::helpers::nanoseconds;
 use serde_json::json;
 
+use netbelt_base::escape::escaped;
+use netbelt_base::stdio;
 use netbelt_cli::Output;
-use netbelt_cli::escape::escaped;
 use netbelt_cli::measure::{microseconds, time};
-use netbelt_cli::stdio;
 use netbelt_protocols::kademlia::Hop;
 
 /// Prints one queried node. The JSON form goes to stdout. The text form goes to stderr, because stdout is reserved for the value.

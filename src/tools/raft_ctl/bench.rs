@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::status;
 use crate::tools::remedies::of_client;
-use netbelt_cli::escape::escaped;
+use netbelt_base::escape::escaped;
 use netbelt_cli::measure;
 use netbelt_cli::measure::{Measured, Period};
 use netbelt_cli::{Failure, Kind, Output};

@@ -10,7 +10,7 @@ use crate::guard::once;
 use crate::guard::once::{Children, Outcome, Signals};
 use crate::guard::protocol::CommandExit;
 use crate::guard::watchdog::Error;
-use netbelt_cli::escape::escaped;
+use netbelt_base::escape::escaped;
 use netbelt_cli::events::Events;
 use netbelt_cli::{Code, Failure, Kind, Output, args};
 use netbelt_client::{Lock, LockOptions};

@@ -7,8 +7,9 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
 
+use netbelt_base::stdio;
 use netbelt_base::{text, threads};
-use netbelt_cli::{Failure, Kind, OrFail, stdio};
+use netbelt_cli::{Failure, Kind, OrFail};
 use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
 /// The error for an oversized input reports its size. At most this many extra bytes are read to measure that size.

@@ -12,7 +12,7 @@ use super::failure::of_write;
 use super::input::{self, key};
 use super::spool::Spool;
 use crate::tools::remedies::of_client;
-use netbelt_cli::escape::{escaped_bytes, harmless_bytes};
+use netbelt_base::escape::{escaped_bytes, harmless_bytes};
 use netbelt_cli::{Failure, Output, args};
 use netbelt_client::binary::with_bytes;
 use netbelt_client::{Client, Condition, Item, LeaseId, Lifetime};

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::failure::of_write;
 use crate::tools::remedies::of_client;
-use netbelt_cli::escape::escaped_bytes;
+use netbelt_base::escape::escaped_bytes;
 use netbelt_cli::signals::interruptible;
 use netbelt_cli::{Code, Failure, Kind, Output, args};
 use netbelt_client::binary::with_bytes;

@@ -10,7 +10,7 @@ use super::holder::{self, Job, Reporter};
 use crate::guard::once::{Children, Signals};
 use crate::tools::guard::check_program;
 use crate::tools::remedies::of_client;
-use netbelt_cli::escape::{escaped, escaped_bytes};
+use netbelt_base::escape::{escaped, escaped_bytes};
 use netbelt_cli::signals::interruptible;
 use netbelt_cli::{Code, Failure, Kind, OrFail, Output, args};
 use netbelt_client::binary::with_bytes;

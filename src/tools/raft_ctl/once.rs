@@ -14,8 +14,8 @@ use super::record::{Record, Round, Run, Status};
 use crate::guard::once::{Children, Signals};
 use crate::tools::guard::check_program;
 use crate::tools::remedies::of_client;
+use netbelt_base::escape::escaped;
 use netbelt_base::helpers::{timestamp, unix_time};
-use netbelt_cli::escape::escaped;
 use netbelt_cli::{Code, Failure, Kind, OrFail, Output, args};
 use netbelt_client::{Client, Error, Field, Lock, LockOptions, Op, Relation, Txn};
 

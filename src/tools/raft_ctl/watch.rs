@@ -6,8 +6,8 @@ use std::os::unix::ffi::OsStrExt;
 use serde_json::{Value, json};
 
 use crate::tools::remedies::of_client;
+use netbelt_base::escape::escaped_bytes;
 use netbelt_cli::batch::Batch;
-use netbelt_cli::escape::escaped_bytes;
 use netbelt_cli::signals::interruptible;
 use netbelt_cli::{Failure, Kind, Output, closed};
 use netbelt_client::binary::with_bytes;

@@ -9,8 +9,8 @@ use netbelt_base::helpers::unix_time;
 use netbelt_client::documents::stamped;
 use netbelt_node::raft::start;
 use netbelt_node::raft::start::LogContents;
-use netbelt_protocols::kv::versions::skip_target;
 use netbelt_protocols::raft::Seat;
+use netbelt_wire::versions::skip_target;
 use serde_json::json;
 
 use super::args::Args;

@@ -12,7 +12,7 @@ use netbelt_node::raft::start::restored;
 use netbelt_protocols::kv::EncodedRequest;
 use netbelt_protocols::kv::exact_seed::ExactSeed;
 use netbelt_protocols::kv::record::Item;
-use netbelt_protocols::kv::versions::{LONG, skip_target};
+use netbelt_wire::versions::{LONG, skip_target};
 
 use crate::tools::backup_source;
 use crate::tools::remedies::of_restore;

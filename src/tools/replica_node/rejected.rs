@@ -8,7 +8,8 @@ use serde_json::Value;
 
 use super::args::NAME;
 use crate::tools::node::data_dir_failure;
-use netbelt_cli::{Failure, OrFail, Output, escape};
+use netbelt_base::escape;
+use netbelt_cli::{Failure, OrFail, Output};
 use netbelt_node::identity::data_dir;
 use netbelt_node::replica::api::rejected::RejectedFiles;
 

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use crate::tools::key_options::KeyFiles;
 pub(super) use layout::{Column, Table, grid};
-use netbelt_cli::escape::escaped;
+use netbelt_base::escape::escaped;
 use netbelt_cli::signals::interruptible;
 use netbelt_cli::{Failure, Kind, Output, args};
 use netbelt_client::documents::{BullyStatus, read};

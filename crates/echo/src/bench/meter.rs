@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use crate::delivery::{self, Progress};
 use crate::registry::Watched;
+use netbelt_os::tcp::Progress;
 
 #[derive(Debug, Default)]
 pub(super) struct Meter {
@@ -40,7 +40,7 @@ impl Gauge {
             self.watched.read()
         } else {
             let written = self.watched.written();
-            match delivery::progress(self.watched.stream()) {
+            match netbelt_os::tcp::progress(self.watched.stream()) {
                 Some(Progress::Acknowledged(bytes)) => bytes.saturating_sub(self.skipped).min(written),
                 // A connection that breaks discards its send buffer.
                 Some(Progress::Unacknowledged(_))

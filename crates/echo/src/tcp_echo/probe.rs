@@ -16,11 +16,12 @@ use tokio::time::Instant;
 
 use super::common::{Remote, limit, place};
 use crate::probe::{self, Opened, ProbeError, Target};
+use netbelt_base::escape;
 use netbelt_base::tcp::{self, ConnectError};
 use netbelt_cli::helpers::{connect_kind, interrupted};
 use netbelt_cli::measure::{self, microseconds, rounded_seconds};
 use netbelt_cli::signals::{Signal, Signals};
-use netbelt_cli::{Failure, Kind, Output, args, closed, escape};
+use netbelt_cli::{Failure, Kind, Output, args, closed};
 
 /// Maximum number of concurrent attempts.
 const MAX_ATTEMPTS: usize = 256;

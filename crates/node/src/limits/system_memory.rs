@@ -1,7 +1,6 @@
 //! Reads how much memory this process may use, and how much it uses.
 
 use netbelt_os::memory;
-pub(crate) use netbelt_os::memory::resident;
 use rustix::process::{Resource, getrlimit};
 
 /// Address space that holds no data: the program, the stacks, and the reserves of the allocator for each thread.

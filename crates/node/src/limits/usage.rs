@@ -6,7 +6,6 @@ use hyper::StatusCode;
 use netbelt_protocols::memory::{DataSize, Limits};
 use netbelt_wire::node_id::NodeId;
 
-use super::system_memory;
 use crate::metrics::{Metric, gauge};
 use crate::reply::Refusal;
 
@@ -80,7 +79,11 @@ impl Usage {
                 "Limit of data_bytes, above which growing writes are rejected",
                 gauge(self.max_data_bytes),
             ),
-            ("resident_memory_bytes", "Resident memory of the process", system_memory::resident().map_or(-1, gauge)),
+            (
+                "resident_memory_bytes",
+                "Resident memory of the process",
+                netbelt_os::memory::resident().map_or(-1, gauge),
+            ),
         ]
     }
 }

@@ -4,7 +4,7 @@ use hyper::Method;
 use netbelt_base::helpers::unix_time;
 use netbelt_client::request::Request;
 use netbelt_client::{Client, Error};
-use netbelt_protocols::kv::versions::{LONG, skip_target};
+use netbelt_wire::versions::{LONG, skip_target};
 
 use super::api::batch::MAX_LINES;
 use crate::bulk::writers::{OnDone, Writers};

@@ -12,8 +12,9 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::site::Site;
+use crate::http::access::port::Port;
 use crate::http::connection::server;
-use crate::http::connection::server::{AsyncHandler, Port};
+use crate::http::connection::server::AsyncHandler;
 use crate::http::monitoring::loading;
 use crate::peering::upgrade;
 use crate::reply::Reply;

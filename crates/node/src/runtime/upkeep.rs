@@ -9,7 +9,6 @@ use netbelt_wire::node_id::NodeId;
 
 use crate::limits::budget::Budget;
 use crate::limits::quota::Quota;
-use crate::limits::system_memory;
 use crate::limits::usage::{Usage, size};
 use crate::net::driver::{Handle, Stopped};
 use crate::net::links::Links;
@@ -93,7 +92,7 @@ struct Heap {
 impl Heap {
     /// Releases free pages if the process has grown by a quarter. A trim of a large heap takes milliseconds, so it must be rare.
     fn trim(&mut self) {
-        let resident = || system_memory::resident().unwrap_or(0);
+        let resident = || netbelt_os::memory::resident().unwrap_or(0);
         if resident() >= self.trimmed_at + WORTH_FREEING.max(self.trimmed_at / 4) {
             netbelt_heap::trim();
             self.trimmed_at = resident();

@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 
 use super::args::{Address, Cancel, Dead, Submit};
 use super::client::until_signal;
+use netbelt_base::escape::escaped;
 use netbelt_base::helpers::counted;
 use netbelt_base::threads;
-use netbelt_cli::escape::escaped;
 use netbelt_cli::helpers::entropy;
 use netbelt_cli::signals::interruptible;
 use netbelt_cli::{Failure, Kind, OrFail, Output};

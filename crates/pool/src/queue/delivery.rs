@@ -24,7 +24,7 @@ use super::result::{self, EXCERPT_BYTES, Outcome};
 use super::scan::for_each_record;
 use super::server::{ACK_TIME, Queue, Stream};
 use super::suspects::Suspects;
-use crate::inputs::Input;
+use crate::list::Input;
 use crate::list::split_columns;
 use crate::runner::ending::{JobError, Status};
 use crate::runner::job::{Finished, Job, Work, describe};

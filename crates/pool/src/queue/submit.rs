@@ -16,7 +16,8 @@ use super::repair::repair;
 use super::room::has_room;
 use super::scan::for_each_record;
 use super::server::{DUPLICATE_WINDOW, Queue};
-use crate::inputs::{self, Input};
+use crate::inputs;
+use crate::list::Input;
 
 /// Maximum number of jobs that are sent before the first of them is confirmed.
 const IN_FLIGHT: usize = 256;

@@ -5,8 +5,10 @@ use std::num::NonZeroUsize;
 
 use super::job::Job;
 use crate::blocks::Blocks;
-use crate::inputs::{self, Count, Input, Inputs};
+use crate::inputs;
+use crate::inputs::{Count, Inputs};
 use crate::joblog::Seen;
+use crate::list::Input;
 use crate::template::Template;
 use netbelt_base::quote;
 

@@ -11,8 +11,8 @@ use super::follow::Update;
 use super::leases::{ATTACHMENT_MEMORY, LEASE_MEMORY, SavedLease};
 use super::record::{Item, KEY_MEMORY, Record};
 use super::rejection::Rejection;
-use super::versions::MAX_SKIP;
 use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
+use netbelt_wire::versions::MAX_SKIP;
 
 /// How long a restore waits for its next request. A client retries for a minute.
 const EXPIRY: Duration = Duration::from_secs(180);

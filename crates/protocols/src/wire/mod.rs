@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
-pub use netbelt_wire::{Wire, WireError, at_end, envelope, frame, hex, put_sized, sse, take, take_bool, take_sized};
 
 use netbelt_wire::time::Time;
 

@@ -234,7 +234,7 @@ impl Connections {
             .with_interval(Duration::from_secs(5))
             .with_retries(3);
         SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
-        netbelt_os::socket::set_user_timeout(&stream, SEND_TIMEOUT)?;
+        netbelt_os::tcp::set_user_timeout(&stream, SEND_TIMEOUT)?;
         let (local, mut network_changes) = (stream.local_addr()?.ip(), self.network_changes());
         let shaken = self.shake_hands(&mut stream, end, HANDSHAKE_TIMEOUT);
         let CompletedHandshake { state, admitted: peer, .. } =

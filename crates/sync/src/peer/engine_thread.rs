@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::always_true::AlwaysTrue;
-use super::backup::limits::{REMOVED_FOR_SPACE, WARNING_INTERVAL};
+use super::backup::limits::WARNING_INTERVAL;
 use super::clock::wall_time;
 use super::duty_cycle::DutyCycle;
 use super::error::Error;
@@ -26,6 +26,7 @@ use super::request::{PendingRequest, RecentNotices, Request, Response};
 use super::rules_channel::RulesSender;
 use super::status::{Amount, SyncStatus};
 use super::trusted_clock::TrustedClock;
+use crate::backup::expiry::REMOVED_FOR_SPACE;
 use crate::engine::{BUNDLE_BYTES, Clock, Copies, Engine, Keep, Message, Notice, Packet, Work};
 use crate::folder::{Change, Disk, IgnoreRules};
 use crate::merge::{DeviceId, RelPath, WallTime};

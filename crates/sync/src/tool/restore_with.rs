@@ -11,8 +11,9 @@ use crate::peer::compare::Direction;
 use crate::peer::home::Home;
 use crate::peer::paths::{path_event, put_path};
 use crate::peer::with::{
-    Answer, Omitted, Outcome, Partner, PartnerOptions, RestoreOptions, Selection, Settings, Target, Terms, is_root,
+    Answer, Omitted, Outcome, Partner, PartnerOptions, RestoreOptions, Selection, Settings, Target, Terms,
 };
+use netbelt_os::folder::is_root;
 use serde_json::json;
 
 use super::args::RemoteProgram;

@@ -8,7 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde::Serialize;
 
 use netbelt_base::address::canonical;
-use netbelt_cli::escape::push_escaped;
+use netbelt_base::escape::push_escaped;
 use netbelt_udp::receiver::Datagram;
 use netbelt_udp::stamp::Stamp;
 use netbelt_wire::hex;

@@ -12,11 +12,10 @@ use tokio::net::UdpSocket;
 use super::lines::LINE_STARTS;
 use crate::common::udp_failure;
 use netbelt_base::bind::may_try_next_address;
+use netbelt_base::stdio;
 use netbelt_cli::append;
 use netbelt_cli::helpers::resolve;
-use netbelt_cli::stdio;
 use netbelt_cli::{Common, Failure, OrFail, args};
-use netbelt_udp as datagram;
 use netbelt_udp::capture;
 use netbelt_udp::group::Group;
 use netbelt_udp::listener::Writer;
@@ -181,7 +180,7 @@ impl Args {
                     self.warn(&socket, addr);
                     return Ok(socket);
                 }
-                Err(error) if matches!(&error, datagram::Error::Bind { reason, .. } if !may_try_next_address(reason)) =>
+                Err(error) if matches!(&error, netbelt_udp::Error::Bind { reason, .. } if !may_try_next_address(reason)) =>
                 {
                     return Err(udp_failure(error));
                 }

@@ -12,7 +12,8 @@ use clap::Parser;
 
 use super::values::{self, Rate};
 use crate::common::udp_failure;
-use netbelt_cli::{Common, Failure, Kind, OrFail, args, stdio};
+use netbelt_base::stdio;
+use netbelt_cli::{Common, Failure, Kind, OrFail, args};
 use netbelt_udp::payloads::{self, Feeder, Payloads};
 use netbelt_udp::send_loop::Replies;
 use netbelt_udp::sender::{Options, Pace, Sender};

@@ -8,8 +8,9 @@ use serde_json::json;
 
 use super::args::Up;
 use crate::local_cluster::directory::{Cluster, Launcher, NodeKind, names};
+use netbelt_base::stdio;
 use netbelt_cli::signals::Signals;
-use netbelt_cli::{Failure, Kind, Output, args, stdio};
+use netbelt_cli::{Failure, Kind, Output, args};
 
 pub(super) async fn run(
     kind: Option<NodeKind>,

@@ -15,7 +15,8 @@ use crate::tools::backup_source;
 use crate::tools::backup_target::is_stdout;
 use crate::tools::raft_node::progress::Bar;
 use crate::tools::remedies::of_restore;
-use netbelt_cli::{Failure, Kind, OrFail, Output, stdio};
+use netbelt_base::stdio;
+use netbelt_cli::{Failure, Kind, OrFail, Output};
 
 /// The default of etcd's `--quota-backend-bytes`.
 const ETCD_QUOTA: u64 = 2 << 30;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{ArgMatches, Command, FromArgMatches};
-use netbelt_node::http::connection::server::Purpose;
+use netbelt_node::http::access::port::Purpose;
 use netbelt_node::net::advertise::ServerAddress;
 use netbelt_node::net::setting_names::SettingNames;
 use netbelt_node::raft::start;

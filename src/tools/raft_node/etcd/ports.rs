@@ -6,7 +6,7 @@ use std::sync::Arc;
 use netbelt_base::tcp;
 use netbelt_client::tls::ciphers::Suites;
 use netbelt_client::tls::{self, Key, Keyring};
-use netbelt_node::http::connection::server::{Port, Purpose};
+use netbelt_node::http::access::port::{Port, Purpose};
 use netbelt_node::net::x509::{Certificates, Paths};
 use netbelt_node::runtime::Site;
 

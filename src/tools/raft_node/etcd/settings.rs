@@ -10,7 +10,7 @@ use netbelt_node::raft::etcd::maintenance::ETCD_VERSION;
 
 use super::config_file::{self, ConfigFile};
 use super::flags::{self, Effect, NO_USERS, TABLE, USUAL};
-use netbelt_cli::escape::escaped;
+use netbelt_base::escape::escaped;
 use netbelt_cli::{Common, Failure, Kind, args};
 use netbelt_protocols::kv::request::MAX_REQUEST_BYTES;
 use netbelt_protocols::kv::txn::MAX_OPERATIONS;

@@ -10,13 +10,14 @@ use super::etcd_file::{Keys, Snapshot, SnapshotError, is_database};
 use super::progress::Progress;
 use super::upload::{Census, ENTRY_BYTES};
 use netbelt_client::{BackupError, BackupInfo, Download, Error};
-use netbelt_protocols::kv::backup::{self, Header, Part};
+use netbelt_protocols::kv::backup;
 use netbelt_protocols::kv::exact_seed::ExactSeed;
 use netbelt_protocols::kv::leases::SavedLease;
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::seed::Seed;
 use netbelt_protocols::kv::snapshot;
 use netbelt_protocols::kv::staging::{self, Ranks};
+use netbelt_wire::backup::{Header, Part};
 use netbelt_wire::defaults::CHUNK_BYTES;
 
 type Cause = Box<dyn std::error::Error + Send + Sync>;
@@ -133,7 +134,7 @@ impl Contents {
 pub struct Backup {
     name: String,
     file: File,
-    frames: backup::Reader,
+    frames: netbelt_wire::backup::Reader,
     header: Option<Header>,
     content: snapshot::Reader,
     ready: VecDeque<Item>,
@@ -151,7 +152,7 @@ struct Indexed {
 
 impl Backup {
     pub fn new(name: String, file: File) -> Self {
-        let (frames, content) = (backup::Reader::default(), snapshot::Reader::default());
+        let (frames, content) = (netbelt_wire::backup::Reader::default(), snapshot::Reader::default());
         Self {
             name,
             file,
@@ -297,7 +298,7 @@ impl Backup {
     }
 
     pub(super) fn rewind(&mut self) -> Result<(), RestoreError> {
-        self.frames = backup::Reader::default();
+        self.frames = netbelt_wire::backup::Reader::default();
         self.content = snapshot::Reader::default();
         self.ready.clear();
         self.indexed.iter_mut().for_each(|indexed| indexed.last.clear());

@@ -1,6 +1,6 @@
 //! Restores a backup into a cluster.
 //!
-//! The restored keys get versions that [no earlier cluster](netbelt_protocols::kv::versions) can have issued.
+//! The restored keys get versions that [no earlier cluster](netbelt_wire::versions) can have issued.
 
 use std::fs::File;
 use std::path::Path;
@@ -15,7 +15,7 @@ use netbelt_base::helpers::unix_time;
 use netbelt_base::threads;
 use netbelt_client::Client;
 use netbelt_protocols::kv::staging::{Scope, Summary};
-use netbelt_protocols::kv::versions::skip_target;
+use netbelt_wire::versions::skip_target;
 
 /// The settings of [`restore_backup`].
 #[derive(Clone, Debug, Default)]

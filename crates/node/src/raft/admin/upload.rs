@@ -14,7 +14,7 @@ use netbelt_protocols::kv::leases::SavedLease;
 use netbelt_protocols::kv::record::{Item, Record};
 use netbelt_protocols::kv::sizes::bytes_on_disk;
 use netbelt_protocols::kv::staging::{Part, Plan, Ranks, Restore, Scope, Summary, memory_of_key, memory_of_leases};
-use netbelt_protocols::kv::versions::{LONG, skip_target};
+use netbelt_wire::versions::{LONG, skip_target};
 use serde::Deserialize;
 
 use crate::bulk::retries;

@@ -19,15 +19,16 @@ use super::store::{StoreApi, no_data_error};
 use crate::http::exchange::request::Parameters;
 use crate::http::exchange::transfers::{PART_BYTES, Part, Slot};
 use crate::reply::{BrokenOff, Refusal, Reply};
-use netbelt_protocols::kv::backup::{Header, Writer};
+use netbelt_protocols::kv::backup::Writer;
 use netbelt_protocols::kv::request::Reply as StoreReply;
 use netbelt_protocols::kv::view::ViewId;
 use netbelt_protocols::kv::{KeyValue, StoreNode};
 use netbelt_protocols::raft::Index;
 use netbelt_protocols::replicated::{Answer, Application, Ask, OpenedView, RequestError};
+use netbelt_wire::backup::Header;
 use netbelt_wire::defaults::{CHUNK_BYTES, REQUEST_TIMEOUT};
 
-pub use netbelt_client::http::{LAST, THROUGH};
+use netbelt_client::http::{LAST, THROUGH};
 
 /// Handles `GET /snapshot`.
 pub(super) async fn start(node: &Arc<StoreApi>, request: &Request<Incoming>) -> Result<Reply, Refusal> {

@@ -15,10 +15,10 @@ use crate::http::exchange::transfers::{PART_BYTES, Part};
 use crate::limits::budget::Budget;
 use crate::raft::admin::etcd_file::lay_out;
 use netbelt_base::threads;
-use netbelt_protocols::kv::backup::Header;
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::snapshot::Reader;
 use netbelt_protocols::kv::view::{Outline, ViewId};
+use netbelt_wire::backup::Header;
 
 /// The number of keys that are listed between two batches of the node.
 const SLICE: usize = 1024;

@@ -1,4 +1,4 @@
-//! `POST /version` `{"min":N}` raises the version of the store to at least N, see [`versions`](netbelt_protocols::kv::versions).
+//! `POST /version` `{"min":N}` raises the version of the store to at least N, see [`versions`](netbelt_wire::versions).
 //!
 //! Format 2 has no log entry for such a skip, so the store must have [switched](super::switch).
 
@@ -11,8 +11,8 @@ use super::switch;
 use crate::http::exchange::request::{Parameters, from_json};
 use crate::reply::{Refusal, Reply, json};
 use netbelt_protocols::kv::EncodedRequest;
-use netbelt_protocols::kv::versions::MAX_SKIP;
 use netbelt_protocols::replicated::Ask;
+use netbelt_wire::versions::MAX_SKIP;
 
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]

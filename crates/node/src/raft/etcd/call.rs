@@ -16,7 +16,7 @@ use super::context::Context;
 use super::framing::{Encoding, MAX_MESSAGE_BYTES};
 use super::shared::Etcd;
 use super::streams::{self, Inbox, SMALL_REQUEST};
-pub(super) use super::streams::{Receiver, Sender};
+use super::streams::{Receiver, Sender};
 use super::wire::Message;
 use crate::http::access::gate::{ReadOnly, Stranger};
 use crate::http::connection::hangup::Vigil;

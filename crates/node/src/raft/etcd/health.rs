@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use hyper::Uri;
 
-use super::call::{Receiver, Sender};
 use super::context::{Context, invalid};
 use super::messages::{HealthRequest, HealthResponse, ServingStatus};
+use super::streams::{Receiver, Sender};
 use crate::http::grpc::status::{Code, Status};
 use crate::http::monitoring::checks::Faults;
 use crate::raft::api::StoreApi;

@@ -7,12 +7,12 @@ use futures_util::FutureExt;
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::request::{LeaseInfo, MAX_REPLY_ITEMS, Rejection, Reply, Request};
 
-use super::call::{Receiver, Sender};
 use super::context::{Context, results_lost};
 use super::messages::{
     Done, Empty, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesResponse, LeaseResponse, LeaseRevokeRequest,
     LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
+use super::streams::{Receiver, Sender};
 use crate::http::grpc::status::{Code, Status};
 
 /// etcd raises a shorter time to this one, with its default election timeout.

@@ -13,13 +13,13 @@ use netbelt_protocols::kv::request::Rejection;
 use netbelt_protocols::kv::txn::{Compare, Delete, Get, Lifetime, Op, Put, Relation, Span, Target, Txn};
 use netbelt_protocols::replicated::Application;
 
-use super::call::{Receiver, Sender};
 use super::context::{Context, invalid, results_lost};
 use super::convert::{key_value, revision};
 use super::messages::{
     CampaignRequest, CampaignResponse, Done, KeyValue, LeaderKey, LeaderRequest, LeaderResponse, LeaseGrantRequest,
     LockRequest, LockResponse, ProclaimRequest, ResignRequest, UnlockRequest,
 };
+use super::streams::{Receiver, Sender};
 use super::{lease, operations};
 use crate::http::grpc::status::{Code, Status};
 use crate::raft::api::locks::{Acquired, acquire, contenders, stop_waiting, too_many_waiters};

@@ -2,15 +2,14 @@
 
 use bytes::{Bytes, BytesMut};
 use netbelt_protocols::kv::StoreNode;
-use netbelt_protocols::kv::backup::etcd_padding;
 use netbelt_protocols::kv::record::Record;
 use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::kv::txn::{Get, Span};
 use netbelt_protocols::replicated::Administration;
+use netbelt_wire::backup::etcd_padding;
 use netbelt_wire::defaults::REQUEST_TIMEOUT;
 use ring::digest::{self, SHA256};
 
-use super::call::{Receiver, Sender};
 use super::context::Context;
 use super::convert::{key_value, revision};
 use super::messages::{
@@ -20,6 +19,7 @@ use super::messages::{
 use super::operations;
 use super::scan::{Visitor, scan};
 use super::shared::{member_id, member_with};
+use super::streams::{Receiver, Sender};
 use super::wire::Message;
 use crate::http::grpc::status::{Code, Status};
 use crate::http::monitoring::monitor::Monitored;

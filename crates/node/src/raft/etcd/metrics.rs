@@ -19,7 +19,6 @@ use super::routes;
 use super::shared::member_id;
 use crate::http::grpc::meter;
 use crate::http::monitoring::monitor::{Monitored, OPEN_METRICS};
-use crate::limits::system_memory;
 use crate::metrics::gauge;
 use crate::raft::api::{NodeInfo, StoreApi, usage};
 use crate::reply::{Refusal, Reply, of_type};
@@ -91,7 +90,7 @@ fn register_process(registry: &mut Registry) {
         "Limit of the file descriptors",
         Some(netbelt_os::files::current_limit()),
     );
-    register_gauge(registry, "process_resident_memory_bytes", "Resident memory", system_memory::resident());
+    register_gauge(registry, "process_resident_memory_bytes", "Resident memory", netbelt_os::memory::resident());
     let time = clock_gettime(ClockId::ProcessCPUTime);
     let seconds = time.tv_sec as f64 + time.tv_nsec as f64 / 1e9;
     registry.register("process_cpu_seconds", "Processor time, user and system", ConstCounter::new(seconds));

@@ -8,10 +8,11 @@ use hyper::{Method, Request, StatusCode};
 use serde_json::json;
 
 use super::answer::Answer;
-use super::call::{Call, Receiver, Sender, Unary};
+use super::call::{Call, Unary};
 use super::context::Context;
 use super::maintenance::ETCD_VERSION;
 use super::shared::Etcd;
+use super::streams::{Receiver, Sender};
 use super::wire::Message;
 use super::{auth, cluster, health, kv, lease, lock, maintenance, streams, watch};
 use crate::http::access::gate;

@@ -15,12 +15,12 @@ use netbelt_protocols::kv::exact_seed::ExactSeed;
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::sizes::bytes_on_disk;
 use netbelt_protocols::kv::staging::memory_of_key;
-use netbelt_protocols::kv::versions::skip_target;
 use netbelt_protocols::kv::{self, EncodedRequest};
 use netbelt_protocols::raft::{
     Checkpoint, Configuration, Entry, HardState, Index, Payload, Position, Raft, Record, Term,
 };
 use netbelt_wire::node_id::NodeId;
+use netbelt_wire::versions::skip_target;
 
 use crate::disk::Space;
 use crate::limits::budget::{Budget, VOLUME_PER_BYTE, data_on_volume};

@@ -16,9 +16,9 @@ use crate::kv::items::with_tag;
 use crate::kv::keys::{condition_of, key_in_path};
 use crate::reply::{Refusal, Reply, json};
 use netbelt_protocols::kv::command::{EncodedRequest, Operation, Outcome, SessionRequest, Versioned};
-use netbelt_protocols::kv::versions::MAX_SKIP;
 use netbelt_protocols::replica::{Answer, Ask, Offset, Term};
 use netbelt_wire::defaults::MAX_VALUE_BYTES;
+use netbelt_wire::versions::MAX_SKIP;
 
 /// The path must start with `/key/`. Keeps the head of the request out of the future, except for its headers. These are freed just before
 /// those of the response are allocated, which is the allocator's fastest case.

@@ -39,7 +39,7 @@ fn plain_keys_hold_no_lock_whatever_their_lease() {
 fn holder_that_overwrites_its_key_stays_the_holder() {
     for (id, outlasts) in [(None, true), (Some(lease(7)), false)] {
         for lifetime in [Lifetime::Unlimited, Lifetime::Lease(lease(1))] {
-            let mut state = switched().moved_and_skipped_to(u64::MAX - 5, crate::kv::versions::GAP);
+            let mut state = switched().moved_and_skipped_to(u64::MAX - 5, netbelt_wire::versions::GAP);
             run(&mut state, &Request::Grant { id, ttl: Duration::from_secs(9) });
             let id = state.store().leases().ids().next().unwrap();
             run(&mut state, &grant(1));

@@ -16,4 +16,3 @@ pub(crate) use apply::{NO_ID, Wanted};
 pub(crate) use file::{Attributes, Blob};
 pub(super) use handle::Handle;
 pub(crate) use id::Id;
-pub use netbelt_os::folder::is_root;

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub(in crate::peer) use crate::backup::expiry::REMOVED_FOR_SPACE;
 use crate::backup::expiry::{Periods, Retention};
 use crate::engine::{Keep, MaxSize};
 use crate::folder::Inventory;

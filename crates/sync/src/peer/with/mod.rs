@@ -28,7 +28,7 @@ mod selection;
 mod side;
 mod target;
 
-pub use crate::folder::attributes::{Omitted, is_root};
+pub use crate::folder::attributes::Omitted;
 pub use continuous::{Continuous, Ending, Observer};
 pub use error::PartnerError;
 pub use meeting::{Answer, Meeting, Preference, Terms};

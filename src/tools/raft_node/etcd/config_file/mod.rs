@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::Read;
 
 use super::flags::{self, Effect};
-use netbelt_cli::escape::escaped;
+use netbelt_base::escape::escaped;
 use netbelt_cli::{Failure, OrFail, args};
 
 mod yaml;

@@ -2,8 +2,8 @@
 
 use std::io;
 
-use netbelt_protocols::kv::versions::MAX_SKIP;
 use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
+use netbelt_wire::versions::MAX_SKIP;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {

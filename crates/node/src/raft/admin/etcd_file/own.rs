@@ -11,9 +11,9 @@ use std::fs::File;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use netbelt_protocols::kv::backup::Header;
 use netbelt_protocols::kv::leases::{LeaseId, MAX_TTL, SavedLease};
 use netbelt_protocols::kv::record::Item;
+use netbelt_wire::backup::Header;
 
 use super::builder::Layout;
 use super::content::{buckets, sorted};

@@ -14,8 +14,8 @@ use netbelt_protocols::kv::exact_seed::ExactSeed;
 use netbelt_protocols::kv::leases::{LeaseId, MAX_TTL, SavedLease};
 use netbelt_protocols::kv::record::{Item, KEY_MEMORY, Record};
 use netbelt_protocols::kv::staging::{memory_of_key, memory_of_leases};
-use netbelt_protocols::kv::versions::MAX_SKIP;
 use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
+use netbelt_wire::versions::MAX_SKIP;
 use ring::digest::{Context, SHA256};
 
 use super::database::{Database, Pair};

@@ -1,7 +1,7 @@
 //! Copies a running etcd into a cluster at one revision, and can follow it afterwards.
 //!
 //! The keys take two passes. The first one checks and counts them. The second one is an upload, so the cluster gets all
-//! keys or none. It [skips](netbelt_protocols::kv::versions) the revisions of etcd, which its clients then find compacted.
+//! keys or none. It [skips](netbelt_wire::versions) the revisions of etcd, which its clients then find compacted.
 
 mod error;
 mod grpc;
@@ -21,7 +21,7 @@ use netbelt_protocols::kv::Versioned;
 use netbelt_protocols::kv::leases::{LeaseId, SavedLease};
 use netbelt_protocols::kv::record::{Item, Record};
 use netbelt_protocols::kv::staging::Scope;
-use netbelt_protocols::kv::versions::skip_target;
+use netbelt_wire::versions::skip_target;
 use serde::Serialize;
 
 use super::upload::{Census, Upload};

@@ -12,9 +12,10 @@ use super::page::Page;
 use super::stream::Stream;
 use crate::http::grpc::status::{Code, Status};
 use crate::raft::api::outage::Kind;
-use crate::raft::etcd::call::{Call, Receiver, Sender};
+use crate::raft::etcd::call::Call;
 use crate::raft::etcd::messages::{ResponseHeader, WatchRequest, WatchResponse};
 use crate::raft::etcd::shared::Etcd;
+use crate::raft::etcd::streams::{Receiver, Sender};
 use crate::reply::Reply;
 
 /// The interval of `progress_notify`. It is much shorter than etcd's ten minutes, because a client can resume only within the history.

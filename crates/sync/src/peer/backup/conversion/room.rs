@@ -5,12 +5,13 @@ use std::io;
 
 use super::items;
 use crate::backup::catalog::Records;
+use crate::backup::expiry::REMOVED_FOR_SPACE;
 use crate::backup::expiry::{Hold, Occasion};
 use crate::backup::old_items::{Key, OldItem, Role, note_expiry};
 use crate::folder::store::{item_path, remove};
 use crate::folder::{Disk, reserve};
 use crate::merge::{ContentId, WallTime};
-use crate::peer::backup::limits::{Limits, REMOVED_FOR_SPACE};
+use crate::peer::backup::limits::Limits;
 use crate::peer::clock::wall_time;
 use crate::peer::error::Error;
 use crate::peer::home::Home;

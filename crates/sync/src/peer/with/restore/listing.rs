@@ -7,7 +7,7 @@ use super::node::Node;
 use super::owners;
 use super::plan::Version;
 use super::terms::{RestoreOptions, Selection};
-use crate::folder::attributes::{Blob, Wanted, is_root};
+use crate::folder::attributes::{Blob, Wanted};
 use crate::merge::{Entry, RelPath, WallTime};
 use crate::peer::always_true::AlwaysTrue;
 use crate::peer::backup::attributes::{List, SpecialFile};
@@ -18,6 +18,7 @@ use crate::peer::paths::Name;
 use crate::peer::survey;
 use crate::peer::with::messages::{Form, LONG_TIMEOUT, Query, receive_list, receive_within, send, send_list};
 use netbelt_base::ssh::Ssh;
+use netbelt_os::folder::is_root;
 
 pub(super) struct Listing {
     /// Sorted. They begin with the directories above the selected path.

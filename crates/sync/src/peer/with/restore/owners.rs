@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use rustix::process::{getegid, geteuid, getgroups};
 
-use crate::folder::attributes::{Attributes, Id, NO_ID, is_root};
+use crate::folder::attributes::{Attributes, Id, NO_ID};
 use crate::merge::RelPath;
 use crate::peer::backup::attributes::List;
 use crate::peer::error::Error;
+use netbelt_os::folder::is_root;
 
 /// What identifies a user or a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,12 +10,13 @@ use rustix::process::{Pid, test_kill_process};
 
 use super::node::{Node, type_and_numbers};
 use super::plan::{Job, Method};
-use crate::folder::attributes::{Omitted, Wanted, is_root};
+use crate::folder::attributes::{Omitted, Wanted};
 use crate::folder::staging::{Metadata, Unopenable, set_file_time};
 use crate::folder::{Disk, FileSystem, Kind, Stat};
 use crate::merge::{MAX_NAME, RelPath};
 use crate::peer::survey::content;
 use crate::peer::with::side;
+use netbelt_os::folder::is_root;
 
 /// The default rules ignore the names that start with this.
 const PREFIX: &str = ".sync-peer-restore.";

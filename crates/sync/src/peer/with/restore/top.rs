@@ -5,10 +5,11 @@ use std::io;
 use std::path::Path;
 
 use super::terms::Selection;
-use crate::folder::attributes::{Omitted, Wanted, is_root};
+use crate::folder::attributes::{Omitted, Wanted};
 use crate::folder::{Disk, FileSystem};
 use crate::merge::RelPath;
 use crate::peer::with::side;
+use netbelt_os::folder::is_root;
 
 /// What a restore does with its target directory.
 #[derive(Clone, Copy)]
