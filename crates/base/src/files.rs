@@ -7,8 +7,9 @@
 //! open a file during that time. The child's descriptors must be numbered below the original limit, so [`keep`] moves the pool's own
 //! descriptors above it.
 
+use netbelt_os::lock::RwLock;
 use std::os::fd::OwnedFd;
-use std::sync::{OnceLock, PoisonError, RwLock};
+use std::sync::OnceLock;
 
 use netbelt_os::files::{current_limit, highest_limit, open_count};
 use rustix::io::fcntl_dupfd_cloexec;
@@ -52,7 +53,7 @@ pub fn keep(file: OwnedFd) -> OwnedFd {
 
 /// Runs the closure `open`. Meanwhile no command can be spawned, because spawning temporarily lowers the limit of open files.
 pub fn opening<T>(open: impl FnOnce() -> T) -> T {
-    let _together = OPENING.read().unwrap_or_else(PoisonError::into_inner);
+    let _together = OPENING.read();
     open()
 }
 
@@ -61,7 +62,7 @@ pub fn starting<T>(start: impl FnOnce() -> T) -> T {
     let original = ORIGINAL.get();
     // macOS marks a new pipe as close-on-exec in a second step, before which a command would inherit it.
     let needs_lock = original.is_some() || !netbelt_os::has_linux_calls();
-    let _alone = needs_lock.then(|| OPENING.write().unwrap_or_else(PoisonError::into_inner));
+    let _alone = needs_lock.then(|| OPENING.write());
     let Some(original) = original else { return start() };
     let raised = getrlimit(Resource::Nofile);
     let lowered = Rlimit { current: original.current, maximum: raised.maximum };

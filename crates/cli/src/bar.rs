@@ -1,7 +1,8 @@
 //! Hides the progress bar while a log line is written.
 
+use netbelt_os::lock::Mutex;
 use std::io::{self, Write};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use indicatif::ProgressBar;
 
@@ -15,7 +16,7 @@ pub fn show(bar: Option<ProgressBar>) {
 }
 
 fn shown() -> MutexGuard<'static, Option<ProgressBar>> {
-    SHOWN.lock().unwrap_or_else(PoisonError::into_inner)
+    SHOWN.lock()
 }
 
 /// Writer for stderr that hides the progress bar during each write.

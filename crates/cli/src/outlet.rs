@@ -3,10 +3,11 @@
 //! A thread writes each stream. While the reader keeps up, the caller waits for that thread, so the streams keep their order, and a kill
 //! loses no line. Otherwise lines are queued, and beyond a limit dropped and counted.
 
+use netbelt_os::lock::{Condvar, Mutex};
 use std::io::{self, Write};
 use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -97,17 +98,17 @@ impl Outlet {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn wait<'a>(&self, state: MutexGuard<'a, State>, time: Duration) -> MutexGuard<'a, State> {
-        self.changed.wait_timeout_while(state, time, |state| state.is_busy).unwrap_or_else(PoisonError::into_inner).0
+        self.changed.wait_timeout_while(state, time, |state| state.is_busy).0
     }
 
     fn run(&self) {
         loop {
             let state = self.changed.wait_while(self.lock(), |state| state.queued.is_empty());
-            let mut state = state.unwrap_or_else(PoisonError::into_inner);
+            let mut state = state;
             let (lines, dropped) = (std::mem::take(&mut state.queued), std::mem::take(&mut state.dropped));
             drop(state);
             let error = self.write_now(&lines).err();

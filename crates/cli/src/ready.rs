@@ -1,5 +1,6 @@
 //! Reports that a server is ready: prints the `ready on` line in a single write, writes the `--ready-file`, and notifies systemd.
 
+use netbelt_os::lock::Mutex;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -10,7 +11,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use netbelt_base::atomic_file::AtomicFile;
 use netbelt_base::helpers::timestamp;
@@ -74,7 +75,7 @@ fn write_locked(path: &Path, json: &str) -> io::Result<()> {
 }
 
 fn locked_files() -> MutexGuard<'static, BTreeMap<PathBuf, File>> {
-    LOCKED_FILES.lock().unwrap_or_else(PoisonError::into_inner)
+    LOCKED_FILES.lock()
 }
 
 /// Reports that `tool` listens on `addr`. The report goes to stdout, `ready_file` and systemd. `id` is the node's name, if it has one.
@@ -142,7 +143,7 @@ fn end_wait(is_ready: bool) {
 }
 
 fn lock_parts() -> MutexGuard<'static, (usize, bool)> {
-    PARTS.lock().unwrap_or_else(PoisonError::into_inner)
+    PARTS.lock()
 }
 
 /// Notifies systemd that the tool is shutting down.

@@ -70,9 +70,10 @@ mod txn;
 pub mod view;
 mod watch;
 
+use netbelt_os::lock::Mutex;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 pub use admin::{Added, Health};

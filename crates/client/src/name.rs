@@ -12,7 +12,7 @@ use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::Path;
-use std::sync::PoisonError;
+
 use std::time::Duration;
 
 use tokio::task::JoinSet;
@@ -87,13 +87,13 @@ impl Client {
             request.idempotency_key = Some(name.next_key());
             result = self.send_in_turn(&request, timeout).await;
         }
-        self.idle_names.lock().unwrap_or_else(PoisonError::into_inner).extend(name.into_reusable());
+        self.idle_names.lock().extend(name.into_reusable());
         result
     }
 
     /// Returns a name that no write of this process is using.
     async fn idle_name(&self) -> Result<ClientName, Error> {
-        let name = self.idle_names.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let name = self.idle_names.lock().pop();
         if let Some(name) = name { Ok(name) } else { self.lease_name().await }
     }
 

@@ -3,10 +3,11 @@
 //! A periodic check shuts down each connection that has transferred no data for too long, so connections need no timers of their own. The
 //! check catches clients that send nothing, send half a frame, or do not read.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::net::Shutdown;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use netbelt_os::tcp::{self, Reset};
@@ -128,7 +129,7 @@ impl Watched {
 
     /// Returns true if the connection was closed by the idle timeout.
     pub fn timed_out(&self) -> bool {
-        lock(&self.idle).has_timed_out
+        self.idle.lock().has_timed_out
     }
 
     pub(super) fn total_bytes(&self) -> u64 {
@@ -180,7 +181,7 @@ impl Registry {
 
     /// Registers a connection and assigns its number.
     pub fn add(&self, writer: OwnedWriteHalf) -> Arc<Watched> {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         let number = self.last_number.fetch_add(1, Ordering::SeqCst) + 1;
         let watched = Arc::new(Watched::new(number, writer));
         open.insert(number, Arc::clone(&watched));
@@ -193,7 +194,7 @@ impl Registry {
 
     /// Removes a connection whose task has finished.
     pub fn remove(&self, watched: &Watched) {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         open.remove(&watched.number);
         if open.is_empty() {
             self.emptied.notify_waiters();
@@ -201,11 +202,11 @@ impl Registry {
     }
 
     pub fn len(&self) -> usize {
-        lock(&self.open).len()
+        self.open.lock().len()
     }
 
     pub fn open(&self) -> Vec<Arc<Watched>> {
-        lock(&self.open).values().cloned().collect()
+        self.open.lock().values().cloned().collect()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -226,7 +227,7 @@ impl Registry {
             let shared_bytes = shared_traffic();
             for watched in self.open() {
                 let total_bytes = watched.total_bytes() + shared_bytes;
-                let mut idle = lock(&watched.idle);
+                let mut idle = watched.idle.lock();
                 if total_bytes != idle.total_bytes || !watched.is_waiting.load(Ordering::Relaxed) {
                     *idle = IdleState { total_bytes, since: now, has_timed_out: false };
                 } else if now.duration_since(idle.since) >= limit {
@@ -240,13 +241,13 @@ impl Registry {
     /// Asks the task of each connection to process the data that has arrived and then exit.
     pub fn stop(&self) {
         self.closing.store(true, Ordering::SeqCst);
-        lock(&self.open).values().for_each(|watched| watched.ask_to_stop());
+        self.open.lock().values().for_each(|watched| watched.ask_to_stop());
     }
 
     /// Shuts down all connections, even if data is still in flight.
     pub fn close_all(&self) {
         self.is_cut.store(true, Ordering::SeqCst);
-        lock(&self.open).values().for_each(|watched| watched.shut(self.resets));
+        self.open.lock().values().for_each(|watched| watched.shut(self.resets));
     }
 
     /// Returns true if [`Registry::close_all`] has been called.
@@ -269,8 +270,4 @@ impl Registry {
 /// Adds to a counter. A load and a store are enough, because only the connection's own task writes the counter.
 fn add(counter: &AtomicU64, bytes: usize) {
     counter.store(counter.load(Ordering::Relaxed) + bytes as u64, Ordering::Relaxed);
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,9 +2,9 @@
 
 #![expect(clippy::disallowed_methods, reason = "the kernel and the thread wait in real time")]
 
+use crate::lock::Mutex;
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 use std::{io, thread};
@@ -33,7 +33,7 @@ impl Timer {
     /// All portable timers share one thread.
     fn portable() -> io::Result<Self> {
         static ALARMS: Mutex<Option<Sender<Alarm>>> = Mutex::new(None);
-        let alarms = match &mut *ALARMS.lock().unwrap_or_else(PoisonError::into_inner) {
+        let alarms = match &mut *ALARMS.lock() {
             Some(alarms) => alarms.clone(),
             none => {
                 let (sender, receiver) = channel();

@@ -1,12 +1,13 @@
 //! Implements `--results`, which stores the output of each job in files with the names that GNU parallel uses.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{self, Component, Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use anyhow::{Context, bail};
 
@@ -114,7 +115,7 @@ impl ResultFiles {
     pub(super) fn open(&self, job: &Finished) -> Result<Option<Outlets>, Error> {
         let failed = |error| Error::Spill { dir: self.base.clone(), error };
         let usual = self.usual_place(job).map_err(io::Error::other).map_err(failed)?;
-        let mut spellings = lock(&self.spellings);
+        let mut spellings = self.spellings.lock();
         let [stdout, stderr, seq] = self.choose_place(job, usual, &mut spellings).map_err(failed)?.files();
         // New files are created under the lock, so that the next job finds them. An existing one may be a named pipe, which blocks.
         let _creating = (!stdout.exists() && !stderr.exists()).then_some(spellings);
@@ -130,7 +131,7 @@ impl ResultFiles {
     /// Releases the files of a job that has ended. If it `is_complete`, writes the output that had no outlet and then the number of the
     /// job, and returns the file with that number. A job with the same files that still writes them in place has precedence.
     pub(super) fn finish(&self, job: &Finished, is_complete: bool) -> Result<Option<PathBuf>, Failure> {
-        let diverted = lock(&self.diverted).remove(&job.number);
+        let diverted = self.diverted.lock().remove(&job.number);
         let [stdout, stderr, seq] = match diverted.map_or_else(|| self.usual_place(job), Ok) {
             Err(_) if !is_complete => return Ok(None),
             place => place.or_local(|| "--results")?.files(),
@@ -158,13 +159,13 @@ impl ResultFiles {
     }
 
     fn writers(&self) -> MutexGuard<'_, BTreeMap<PathBuf, u64>> {
-        lock(&self.writers)
+        self.writers.lock()
     }
 
     /// Returns `usual`, unless the disk has a part of that path in another spelling.
     fn choose_place(&self, job: &Finished, usual: Place, spellings: &mut Spellings) -> io::Result<Place> {
         let (fixed, job) = (self.fixed_components(job, &usual.path), job.number);
-        if let Some(place) = lock(&self.diverted).get(&job) {
+        if let Some(place) = self.diverted.lock().get(&job) {
             return Ok(place.clone());
         }
         let parts: Vec<_> = usual.path.components().collect();
@@ -183,7 +184,7 @@ impl ResultFiles {
             "the results of job {job} go to {path:?}, because the file system cannot distinguish their name from an existing one"
         );
         let place = Place { path, ..usual };
-        lock(&self.diverted).insert(job, place.clone());
+        self.diverted.lock().insert(job, place.clone());
         Ok(place)
     }
 
@@ -227,10 +228,6 @@ impl ResultFiles {
         };
         Ok(Place { path: dir, is_directory: true })
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Removes the file that marks the output of a job as complete.

@@ -3,10 +3,11 @@
 //! Ctrl-Z reaches only the foreground process group, and each command has its own group, so the pool must forward the signal. Paused time
 //! does not count towards the timeouts of the commands.
 
+use netbelt_os::lock::{Mutex, RwLock};
 use std::collections::HashSet;
 use std::io;
 use std::process::Child;
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, TryLockError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -31,7 +32,7 @@ pub struct Pause {
 impl Groups {
     /// Spawns a command with `start`, and registers its process group.
     pub fn start(&self, start: impl FnOnce() -> io::Result<Child>) -> io::Result<Child> {
-        let _together = self.starting.read().unwrap_or_else(PoisonError::into_inner);
+        let _together = self.starting.read();
         let child = start()?;
         self.running().insert(Pid::from_child(&child));
         Ok(child)
@@ -58,11 +59,7 @@ impl Groups {
 
     /// Pauses all commands with SIGTSTP. If a command is being spawned, pauses nothing and returns false. The caller must then retry.
     pub fn pause(&self) -> bool {
-        let _alone = match self.starting.try_write() {
-            Ok(alone) => alone,
-            Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
-            Err(TryLockError::WouldBlock) => return false,
-        };
+        let Some(_alone) = self.starting.try_write() else { return false };
         self.pause.send_modify(|pause| pause.now = true);
         self.signal(Signal::TSTP);
         true
@@ -83,6 +80,6 @@ impl Groups {
     }
 
     fn running(&self) -> MutexGuard<'_, HashSet<Pid>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+        self.running.lock()
     }
 }

@@ -1,6 +1,6 @@
 //! Prints the events of a node as text or as JSON.
 
-use std::sync::{Mutex, PoisonError};
+use netbelt_os::lock::Mutex;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -30,7 +30,13 @@ impl Reporter {
     /// Starts the thread that prints events to `output`.
     pub(super) fn start(output: &Output, verbose: bool) -> Result<Self, Failure> {
         let events = Events::of_node(output)?;
-        Ok(Self { events, json: output.is_json(), verbose, started: Instant::now(), warn_at: Instant::now().into() })
+        Ok(Self {
+            events,
+            json: output.is_json(),
+            verbose,
+            started: Instant::now(),
+            warn_at: Mutex::new(Instant::now()),
+        })
     }
 
     pub(super) fn event(&self, event: &Event) {
@@ -60,7 +66,7 @@ impl Reporter {
             Event::Full { target, from } => {
                 let json = || json!({ "event": "full", "target": target.to_string(), "from": from.to_string() });
                 self.detail(json, || format!("rejected {target} from {from}: a limit of the store is reached"));
-                let mut warn_at = self.warn_at.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut warn_at = self.warn_at.lock();
                 if Instant::now() >= *warn_at {
                     *warn_at = Instant::now() + WARNING_INTERVAL;
                     tracing::warn!(

@@ -1,8 +1,9 @@
 //! Tests that `bully-elect` runs the user's command only on the leader, even if a node or the process that supervises the command fails.
 
+use netbelt_os::lock::Mutex;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -84,7 +85,7 @@ impl StallMeter {
             let mut before = Instant::now();
             while ends.recv_timeout(Duration::from_millis(10)) == Err(mpsc::RecvTimeoutError::Timeout) {
                 let now = Instant::now();
-                let mut longest = found.lock().unwrap();
+                let mut longest = found.lock();
                 *longest = longest.max(now - before);
                 before = now;
             }
@@ -94,7 +95,7 @@ impl StallMeter {
 
     /// Returns the longest stall since the previous call.
     fn take_longest_stall(&self) -> Duration {
-        std::mem::take(&mut *self.longest.lock().unwrap())
+        std::mem::take(&mut *self.longest.lock())
     }
 }
 

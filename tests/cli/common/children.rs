@@ -3,12 +3,13 @@
 //! Every process that a test starts has a mark in an environment variable. Its descendants inherit the mark, even if they leave the process
 //! group. A guard process kills all marked processes when the test program exits, for any reason.
 
+use netbelt_os::lock::Mutex;
 use std::fs;
 use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::LazyLock;
 use std::thread;
 
 use rustix::fs::{StatVfsMountFlags, statvfs};
@@ -157,7 +158,7 @@ pub(crate) fn adopt(mut command: Command) -> Command {
 /// Kills all processes of the current test. Called when the test has failed.
 pub(crate) fn kill_all() {
     if thread::current().name().is_some() {
-        let mut guard = PROGRAM.guard.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut guard = PROGRAM.guard.lock();
         let _ = writeln!(guard.stdin.as_mut().expect("it is piped"), "{}", mark()); // fails only if the clean-up process has exited
     }
 }

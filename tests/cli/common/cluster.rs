@@ -1,13 +1,14 @@
 //! A test cluster of real `raft-node` processes.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::ops::Range;
 use std::path::Path;
 use std::process::{Command, ExitStatus};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ use super::{TestNode, eventually, raft_node, throughout, wait_for_output};
 /// outgoing connection takes it while a node restarts.
 pub(crate) fn reserve_port() -> u16 {
     static PORTS: Mutex<Range<u16>> = Mutex::new(0..0);
-    let mut ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut ports = PORTS.lock();
     loop {
         match ports.next() {
             Some(port) if is_free(port) => return port,

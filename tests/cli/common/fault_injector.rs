@@ -1,10 +1,11 @@
 //! Injects faults: strace makes system calls fail or delays them, and relays block connections.
 
+use netbelt_os::lock::Mutex;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
 use super::{Process, TestNode};
 
@@ -68,13 +69,13 @@ impl Firewall {
     }
 
     pub(crate) fn close(&self) {
-        for stream in self.streams.lock().unwrap().take().into_iter().flatten() {
+        for stream in self.streams.lock().take().into_iter().flatten() {
             let _ = stream.shutdown(Shutdown::Both);
         }
     }
 
     pub(crate) fn reopen(&self) {
-        self.streams.lock().unwrap().get_or_insert_default();
+        self.streams.lock().get_or_insert_default();
     }
 
     /// Returns an address that leads through the firewall to `to`.
@@ -83,7 +84,7 @@ impl Firewall {
         let (addr, firewall) = (listener.local_addr().unwrap(), self.clone());
         std::thread::spawn(move || {
             for near in listener.incoming().map_while(Result::ok) {
-                let mut streams = firewall.streams.lock().unwrap();
+                let mut streams = firewall.streams.lock();
                 let Some(streams) = streams.as_mut() else { continue };
                 let Ok(far) = TcpStream::connect(to) else { continue };
                 for (from, to) in [(&near, &far), (&far, &near)] {

@@ -5,13 +5,14 @@
 #![allow(dead_code, reason = "each test crate uses its part of this")]
 #![expect(clippy::disallowed_methods, reason = "deadlines of real processes need a real clock")]
 
+use netbelt_os::lock::{Condvar, Mutex};
 use std::fmt::Display;
 use std::io::{BufRead, BufReader, Read};
 use std::net::SocketAddr;
 use std::ops::{Deref, DerefMut};
 use std::path::Path;
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -282,19 +283,15 @@ pub(crate) fn throughout(time: Duration, mut check: impl FnMut()) {
 static OUTPUT_EVENTS: (Mutex<u64>, Condvar) = (Mutex::new(0), Condvar::new());
 
 fn notify_output() {
-    *lock(&OUTPUT_EVENTS.0) += 1;
+    *OUTPUT_EVENTS.0.lock() += 1;
     OUTPUT_EVENTS.1.notify_all();
 }
 
 /// Waits until any child prints a line, but no longer than `at_most`.
 pub(crate) fn wait_for_output(at_most: Duration) {
-    let rung = lock(&OUTPUT_EVENTS.0);
+    let rung = OUTPUT_EVENTS.0.lock();
     let before = *rung;
     drop(OUTPUT_EVENTS.1.wait_timeout_while(rung, at_most, |now| *now == before));
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The text that a child has printed to one stream so far, and whether the stream is closed.
@@ -327,7 +324,7 @@ impl CapturedOutput {
             let mut listening = None;
             while let Ok(1..) = stream.read_until(b'\n', &mut line) {
                 listening = listening.or_else(|| Listening::of(&line));
-                lock(&shared.0).0.push_str(&String::from_utf8_lossy(&line));
+                shared.0.lock().0.push_str(&String::from_utf8_lossy(&line));
                 line.clear();
                 notify_output();
                 if reader == ReadMode::OneLine {
@@ -335,18 +332,18 @@ impl CapturedOutput {
                 }
             }
             drop((stream, listening));
-            lock(&shared.0).1 = true;
+            shared.0.lock().1 = true;
             notify_output();
         });
         printed
     }
 
     pub(crate) fn text(&self) -> String {
-        lock(&self.0).0.clone()
+        self.0.lock().0.clone()
     }
 
     fn is_closed(&self) -> bool {
-        lock(&self.0).1
+        self.0.lock().1
     }
 
     /// Waits for the first line that contains `text` and returns it.
@@ -446,7 +443,7 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         self.kill();
-        self.invocation.as_ref().inspect(|invocation| invocation.record(&lock(&self.out.0).0));
+        self.invocation.as_ref().inspect(|invocation| invocation.record(&self.out.0.lock().0));
         if std::thread::panicking() {
             children::kill_all();
             eprintln!("--- process {} said on stderr:\n{}---", self.pid(), self.err.text());

@@ -2,16 +2,14 @@
 //!
 //! Each test has a file in `target/tmp/contract`, which its next run replaces. An entry is a line `@@ HEAD`, followed by the output.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::Write;
 use std::net::SocketAddr;
 use std::process::Command;
-use std::sync::Mutex;
 
 use serde_json::{Value, json};
-
-use super::lock;
 
 const DIRECTORY: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/contract");
 /// Of a longer output, only this many bytes at each end are recorded. A longer response is not recorded.
@@ -51,14 +49,14 @@ impl Listening {
         let ready: Value = serde_json::from_slice(line).ok()?;
         let addr = ready["addr"].as_str()?.parse().ok()?;
         let tool = ready["tool"].as_str().filter(|tool| ["raft-node", "replica-node", "bully-elect"].contains(tool))?;
-        lock(&SERVERS).insert(addr, tool.to_owned());
+        SERVERS.lock().insert(addr, tool.to_owned());
         Some(Self(addr))
     }
 }
 
 impl Drop for Listening {
     fn drop(&mut self) {
-        lock(&SERVERS).remove(&self.0);
+        SERVERS.lock().remove(&self.0);
     }
 }
 
@@ -73,7 +71,7 @@ pub(super) struct Exchange {
 impl Exchange {
     /// Returns `None` unless `sent` starts with a request line, and a node listens on `addr`.
     pub(super) fn of(addr: SocketAddr, sent: &[u8]) -> Option<Self> {
-        let tool = lock(&SERVERS).get(&addr)?.clone();
+        let tool = SERVERS.lock().get(&addr)?.clone();
         let line = str::from_utf8(&sent[..sent.iter().take(4096).position(|byte| *byte == b'\r')?]).ok()?;
         let (method, target) = line.rsplit_once(" HTTP/1.")?.0.split_once(' ')?;
         let path = target.split('?').next().filter(|path| path.starts_with('/'))?;
@@ -106,7 +104,7 @@ impl Exchange {
         static SEEN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
         let route = self.path.split('/').nth(1).unwrap_or_default();
         let key = format!("{} {} {} {route} {status} {headers} {bytes}", test_name(), self.tool, self.method);
-        bytes <= MAX_BYTES && lock(&SEEN).insert(key)
+        bytes <= MAX_BYTES && SEEN.lock().insert(key)
     }
 }
 
@@ -117,7 +115,7 @@ fn test_name() -> String {
 fn append(head: &Value, lines: &str) {
     static STARTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let path = format!("{DIRECTORY}/{}", test_name());
-    let mut started = lock(&STARTED);
+    let mut started = STARTED.lock();
     let file = if started.insert(path.clone()) {
         fs::create_dir_all(DIRECTORY).and_then(|()| File::create(path))
     } else {

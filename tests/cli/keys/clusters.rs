@@ -1,10 +1,10 @@
 //! Tests of whole clusters with keys: what a capture shows, wrong clocks, and rolling changes under load.
 
+use netbelt_os::lock::Mutex;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use super::{Keys, has, succeeded};
@@ -192,7 +192,7 @@ fn roll(keys: &Keys, rounds: &[Round], first_binary: Option<&Path>) -> (Cluster,
             while !is_done.load(Ordering::Relaxed) {
                 let key = format!("load/{}", written.fetch_add(1, Ordering::Relaxed));
                 let result = keys.ctl(&addrs, round.client_files, &["set", &key, "1", "--timeout", "60s"]);
-                failures.lock().unwrap().extend(succeeded(result).err());
+                failures.lock().extend(succeeded(result).err());
             }
         };
         std::thread::scope(|scope| {
@@ -205,7 +205,7 @@ fn roll(keys: &Keys, rounds: &[Round], first_binary: Option<&Path>) -> (Cluster,
                 wait_for_view(keys, node.addr, round.client_files, "3 of 3 nodes answer, 1 more may fail");
             }
         });
-        assert_eq!(*failures.lock().unwrap(), [""; 0]);
+        assert_eq!(*failures.lock(), [""; 0]);
     }
     let stored = keys.ctl(&addrs, rounds[rounds.len() - 1].client_files, &["list", "load/", "--keys"]).expect(0).stdout;
     assert_eq!(stored.lines().count(), written.load(Ordering::Relaxed));

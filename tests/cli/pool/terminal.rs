@@ -1,8 +1,9 @@
 //! Tests `worker-pool` under a real shell in a pseudo-terminal: Ctrl-Z, `fg`, jobs that use the terminal, and the progress bar.
 
+use netbelt_os::lock::Mutex;
 use std::io::{Read, Write};
 use std::process::Child;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use pty_process::Size;
 use pty_process::blocking::Pty;
@@ -35,7 +36,7 @@ impl Terminal {
             let mut chunk = [0; 4096];
             while let Ok(length @ 1..) = (&*from).read(&mut chunk) {
                 let text = String::from_utf8_lossy(&chunk[..length]);
-                to.lock().unwrap_or_else(PoisonError::into_inner).push_str(&text);
+                to.lock().push_str(&text);
             }
         });
         let terminal = Self { pty, shell, output };
@@ -52,14 +53,14 @@ impl Terminal {
     }
 
     fn text(&self) -> String {
-        self.output.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.output.lock().clone()
     }
 
     /// Waits until the terminal shows the given text. Consumes and returns all output up to and including that text.
     #[track_caller]
     pub(crate) fn wait_for(&self, what: &str) -> String {
         eventually(&format!("{what:?} on the terminal"), || {
-            let mut shown = self.output.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut shown = self.output.lock();
             let Some(at) = shown.find(what) else { return Err(shown.clone()) };
             let rest = shown.split_off(at + what.len());
             Ok(std::mem::replace(&mut *shown, rest))

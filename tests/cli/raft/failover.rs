@@ -230,9 +230,9 @@ fn concurrent_increments_are_not_lost_during_failover() {
     let mut cluster = Cluster::of_three();
     cluster.node(0).set("counter", "[0,0,0,0]");
     let (addrs, done) = (cluster.addrs(), AtomicUsize::new(0));
-    let kill = &std::sync::RwLock::new(());
+    let kill = &netbelt_os::lock::RwLock::new(());
     std::thread::scope(|scope| {
-        let before_kill = kill.write().unwrap();
+        let before_kill = kill.write();
         let threads: Vec<_> = (0..4)
             .map(|thread| {
                 let (mut client, done) = (Client::new(addrs.clone(), thread), &done);

@@ -1,10 +1,11 @@
 //! Tests raft-node with its default timeouts on far and slow links.
 
+use netbelt_os::lock::Mutex;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -36,7 +37,7 @@ impl Link {
         std::thread::spawn(move || {
             for near in listener.incoming().map_while(Result::ok) {
                 let Ok(far) = TcpStream::connect(to) else { continue };
-                link.connections.lock().unwrap().extend([near.try_clone().unwrap(), far.try_clone().unwrap()]);
+                link.connections.lock().extend([near.try_clone().unwrap(), far.try_clone().unwrap()]);
                 link.carry(near.try_clone().unwrap(), far.try_clone().unwrap());
                 link.carry(far, near);
             }
@@ -76,7 +77,7 @@ impl Link {
     }
 
     fn break_connections(&self) {
-        self.connections.lock().unwrap().drain(..).for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
+        self.connections.lock().drain(..).for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
     }
 }
 
@@ -238,7 +239,7 @@ fn import_has_several_transactions_in_flight_and_survives_broken_connections() {
     let target = TestNode::alone(dirs[1].path());
     let (link, addr) = Link::to(target.addr, 50, 8);
     let mut import = Process::start(ctl(addr, &["import", &source.addr.to_string()]));
-    eventually("concurrent writes", || (link.connections.lock().unwrap().len() > 20).then_some(()).ok_or("too few"));
+    eventually("concurrent writes", || (link.connections.lock().len() > 20).then_some(()).ok_or("too few"));
     link.break_after(300_000);
     assert!(import.wait_for_exit().success(), "{}", import.err.text());
     assert_eq!(status(target.addr).unwrap()["keys"], 2000);

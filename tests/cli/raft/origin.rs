@@ -1,11 +1,12 @@
 //! Tests that web pages cannot access a node through a browser, and that curl and HTTP libraries are not affected.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Command;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -187,7 +188,7 @@ impl Recorder {
     }
 
     fn lines(&self) -> Vec<String> {
-        self.lines.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.lines.lock().clone()
     }
 }
 
@@ -203,7 +204,7 @@ fn exchange(mut browser: TcpStream, node: SocketAddr, lines: &Mutex<Vec<String>>
         connection.shutdown(std::net::Shutdown::Write).ok()?;
         connection.read_to_end(&mut response).ok()?;
         let status = String::from_utf8_lossy(&response).split(' ').nth(1)?.to_owned();
-        lines.lock().unwrap_or_else(PoisonError::into_inner).push(format!("{line} {status}"));
+        lines.lock().push(format!("{line} {status}"));
         browser.write_all(&response).ok()?;
     }
 }
@@ -296,7 +297,7 @@ fn web_page_cannot_access_node_through_real_browser() {
     // Load the page from another site, and then from another port of the same host.
     for (name, from) in [("site", format!("http://evil.example:{}/", page.port())), ("port", format!("http://{page}/"))]
     {
-        recorder.lines.lock().unwrap().clear();
+        recorder.lines.lock().clear();
         let Some(browser) = browse(&dir.path().join(name), STAY, &from) else {
             crate::common::skip("chromium");
             return;

@@ -1,8 +1,9 @@
 //! Tests Raft nodes that are partitioned from the other nodes.
 
+use netbelt_os::lock::{Condvar, Mutex};
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::Arc;
 
 use tempfile::TempDir;
 
@@ -17,7 +18,7 @@ struct Cable(Arc<(Mutex<bool>, Condvar)>);
 
 impl Cable {
     fn cut(&self, is_cut: bool) {
-        *self.0.0.lock().unwrap() = is_cut;
+        *self.0.0.lock() = is_cut;
         self.0.1.notify_all();
     }
 
@@ -42,7 +43,7 @@ impl Cable {
         let _ = to.set_nodelay(true);
         let mut buffer = [0; 16 << 10];
         while let Ok(len @ 1..) = from.read(&mut buffer) {
-            drop(self.0.1.wait_while(self.0.0.lock().unwrap(), |is_cut| *is_cut).unwrap());
+            drop(self.0.1.wait_while(self.0.0.lock(), |is_cut| *is_cut));
             if to.write_all(&buffer[..len]).is_err() {
                 break;
             }

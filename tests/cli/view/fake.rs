@@ -1,9 +1,10 @@
 //! A fake node with a fixed status, whose event stream the test writes.
 
+use netbelt_os::lock::Mutex;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, Mutex};
 
 use serde_json::{Value, json};
 
@@ -52,7 +53,7 @@ fn serve(
     loop {
         let request = lines.next()?;
         lines.find(String::is_empty)?;
-        requests.lock().unwrap().push(request.clone());
+        requests.lock().push(request.clone());
         if request.contains("/events") {
             stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\n\r\n").ok()?;
             return streams.send(stream).ok();

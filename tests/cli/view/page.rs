@@ -95,7 +95,7 @@ fn texts_from_a_node_stay_text() {
     write!(stream, "data: {}\n\n", json!({ "event": "peer_down", "peer": MARKUP })).unwrap();
     browser.wait_for("#events", &[&format!("lost contact with {MARKUP}")]);
     assert_eq!(browser.evaluate("document.querySelectorAll('img, b').length"), 0);
-    assert!(node.requests.lock().unwrap().iter().all(|request| request.starts_with("GET /")));
+    assert!(node.requests.lock().iter().all(|request| request.starts_with("GET /")));
 }
 
 /// Sends `count` events, and waits until the page shows a later event.

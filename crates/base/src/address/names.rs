@@ -3,10 +3,11 @@
 //! A name has at most one look-up in flight, on a thread of its own. The look-up outlives its callers, so a caller that gives up finds the
 //! result at its next attempt.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use dns_lookup::{AddrInfoHints, LookupError, LookupErrorKind, SockType};
@@ -81,7 +82,7 @@ impl Names {
         host: &str,
         ask: impl FnOnce(&str) -> Result<Vec<SocketAddr>, Miss> + Send + 'static,
     ) -> io::Result<watch::Receiver<Name>> {
-        let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.0.lock();
         if names.len() >= MAX_NAMES && !names.contains_key(host) {
             names.retain(|_, name| name.borrow().in_flight.is_some());
             if names.len() >= MAX_NAMES {
@@ -143,12 +144,12 @@ mod tests {
     /// Returns names that have an outdated address for the host `a`.
     fn remembering(addrs: Vec<SocketAddr>) -> Names {
         let (names, found) = (Names::new(), Some((addrs, Instant::now() - FRESH)));
-        names.0.lock().unwrap().insert("a".to_owned(), watch::Sender::new(Name { found, ..Name::default() }));
+        names.0.lock().insert("a".to_owned(), watch::Sender::new(Name { found, ..Name::default() }));
         names
     }
 
     async fn wait_for_look_up(names: &Names) {
-        let mut name = names.0.lock().unwrap()["a"].subscribe();
+        let mut name = names.0.lock()["a"].subscribe();
         let ended = name.wait_for(|name| name.in_flight.is_none());
         tokio::time::timeout(Duration::from_secs(20), ended).await.unwrap().unwrap();
     }

@@ -1,8 +1,9 @@
 //! Runs an ssh process with pipes for stdin, stdout and stderr.
 
+use netbelt_os::lock::Mutex;
 use std::io;
 use std::process::{Child, Command};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -173,7 +174,7 @@ impl Process {
         if code != Some(0) {
             self.wait_for_stderr().await;
         }
-        let stderr = String::from_utf8_lossy(&self.stderr.lock().unwrap_or_else(PoisonError::into_inner)).into_owned();
+        let stderr = String::from_utf8_lossy(&self.stderr.lock()).into_owned();
         let mut lines: Vec<_> = stderr
             .lines()
             .map(|line| line.trim().trim_end_matches('.'))
@@ -215,7 +216,7 @@ async fn collect_stderr_tail(stderr: pipe::Receiver, end: Arc<Mutex<Vec<u8>>>, o
         if let Some(on_line) = &on_line {
             on_line(String::from_utf8_lossy(&line).trim_end());
         }
-        let mut end = end.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut end = end.lock();
         end.extend(line.into_iter().chain(*b"\n"));
         let excess = end.len().saturating_sub(STDERR_TAIL_BYTES);
         end.drain(..excess);

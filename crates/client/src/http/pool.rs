@@ -2,9 +2,10 @@
 //!
 //! A request owns its connection, and returns it only after a complete response. So a request that is cancelled or times out closes it.
 
+use netbelt_os::lock::Mutex;
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::runtime::{Handle, Id};
@@ -71,7 +72,7 @@ impl Pool {
                 && route.runtime == runtime.id()
                 && route.keyring.as_ref().map(Arc::as_ptr) == keyring.map(Arc::as_ptr)
         };
-        let mut routes = lock(&self.routes);
+        let mut routes = self.routes.lock();
         if let Some(route) = routes.iter().find(is_same) {
             return Arc::clone(route);
         }
@@ -96,7 +97,7 @@ impl Pool {
     /// If a short silence would not prove that the connection is dead, only a recent one is reused, with the patience of a new one.
     pub(crate) fn take(&self, route: &Route, body_bytes: usize, timeout: Duration) -> Option<Reusable> {
         loop {
-            let Idle { connection, since } = lock(&route.idle).pop_back()?;
+            let Idle { connection, since } = route.idle.lock().pop_back()?;
             let (idle_limit, silence) = if body_bytes <= SMALL_BODY && connection.connect_time < self.limits.near {
                 (self.limits.idle, (timeout / 4).clamp(Duration::from_millis(1), MAX_SILENCE))
             } else {
@@ -130,16 +131,16 @@ impl fmt::Debug for Pool {
 
 impl Route {
     pub(crate) async fn connect(&self) -> Result<Reusable, ClientError> {
-        Box::pin(Reusable::connect(&self.addr, self.keyring.as_deref(), |took| *lock(&self.round_trip) = took)).await
+        Box::pin(Reusable::connect(&self.addr, self.keyring.as_deref(), |took| *self.round_trip.lock() = took)).await
     }
 
     pub(crate) fn round_trip(&self) -> Duration {
-        *lock(&self.round_trip)
+        *self.round_trip.lock()
     }
 
     /// Keeps the connection if it can carry another request.
     pub(crate) fn keep(&self, connection: Reusable) {
-        let mut idle = lock(&self.idle);
+        let mut idle = self.idle.lock();
         if connection.is_idle() && idle.len() < MAX_IN_FLIGHT {
             idle.push_back(Idle { connection, since: Instant::now() });
         }
@@ -147,7 +148,7 @@ impl Route {
 
     /// Closes the idle connections. After one connection has failed, each of the others could cost a request the same wait.
     pub(crate) fn clear(&self) {
-        lock(&self.idle).clear();
+        self.idle.lock().clear();
     }
 }
 
@@ -162,7 +163,7 @@ impl Reaper {
         loop {
             sleep(limits.recent.min(limits.idle) / 4).await;
             let Some(route) = self.route.upgrade() else { return };
-            let mut idle = lock(&route.idle);
+            let mut idle = route.idle.lock();
             let limit = |count| if count > SPARE_CONNECTIONS { limits.recent } else { limits.idle };
             while idle.front().is_some_and(|oldest| oldest.since.elapsed() >= limit(idle.len())) {
                 idle.pop_front();
@@ -178,11 +179,7 @@ impl Reaper {
 impl Drop for Reaper {
     fn drop(&mut self) {
         if let Some(pool) = self.pool.upgrade() {
-            lock(&pool.routes).retain(|route| Arc::as_ptr(route) != self.route.as_ptr());
+            pool.routes.lock().retain(|route| Arc::as_ptr(route) != self.route.as_ptr());
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

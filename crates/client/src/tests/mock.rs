@@ -1,9 +1,10 @@
 //! A node that counts its connections and follows a script. It runs on threads, so it does not depend on a test's runtime.
 
+use netbelt_os::lock::{Condvar, Mutex};
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::thread;
 use std::time::Duration;
 
@@ -105,7 +106,7 @@ impl Mock {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        self.shared.0.lock().unwrap()
+        self.shared.0.lock()
     }
 
     pub(super) fn connections(&self) -> usize {
@@ -123,7 +124,7 @@ impl Mock {
 
     /// Blocks the thread until `holds` is true.
     pub(super) fn block_until(&self, holds: impl Fn(&State) -> bool) {
-        let timed_out = self.shared.1.wait_timeout_while(self.state(), PATIENCE, |state| !holds(state)).unwrap().1;
+        let timed_out = self.shared.1.wait_timeout_while(self.state(), PATIENCE, |state| !holds(state)).1;
         assert!(!timed_out.timed_out());
     }
 

@@ -6,7 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::PoisonError;
+
 use std::time::Duration;
 
 use netbelt_wire::node_id::NodeId;
@@ -119,8 +119,7 @@ impl Keyring {
     #[doc(hidden)]
     pub async fn reload(&self, paths: &[PathBuf]) -> Result<(), KeyFileError> {
         let result = self.load(paths).await;
-        *self.reload_failure.lock().unwrap_or_else(PoisonError::into_inner) =
-            result.as_ref().err().map(ToString::to_string);
+        *self.reload_failure.lock() = result.as_ref().err().map(ToString::to_string);
         result
             .inspect(|()| tracing::info!("reloaded the key files, and trusts these keys: {}", self.names().join(", ")))
     }

@@ -1,7 +1,8 @@
 //! The certificates (leaves) of a node: one for each of its keys. They exist only in memory. Also the leaves for clients.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use pem::Pem;
 use rcgen::{ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, SanType};
@@ -66,7 +67,7 @@ impl Leaves {
     }
 
     fn current(&self) -> MutexGuard<'_, Current> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+        self.current.lock()
     }
 }
 

@@ -1,6 +1,7 @@
 //! The keys that a process trusts at the moment. A reload replaces them.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use netbelt_os::lock::RwLock;
+use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 
@@ -45,7 +46,7 @@ impl Trusted {
     }
 
     pub(super) fn keys(&self) -> KeyList {
-        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.0.read())
     }
 
     /// Returns the list for `keys`. A key that is trusted already keeps its entry, so that its connections stay open.
@@ -58,7 +59,7 @@ impl Trusted {
 
     /// Trusts only `keys`, a result of [`Self::list_of`], and ends the connections of all other keys.
     pub(super) fn replace(&self, keys: &KeyList) {
-        let old = std::mem::replace(&mut *self.0.write().unwrap_or_else(PoisonError::into_inner), Arc::clone(keys));
+        let old = std::mem::replace(&mut *self.0.write(), Arc::clone(keys));
         let removed = old.iter().filter(|old| !keys.iter().any(|key| Arc::ptr_eq(key, old)));
         removed.for_each(|key| key.removed.cancel());
     }

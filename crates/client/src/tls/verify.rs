@@ -1,6 +1,7 @@
 //! Checks that one of the trusted keys has signed the certificate of the other side. Dates and host names are not checked.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use netbelt_os::lock::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -55,12 +56,12 @@ impl Verifier {
     pub(super) fn update_subjects(&self) {
         let subjects = subjects_of(&self.trusted);
         if !subjects.iter().map(AsRef::as_ref).eq(self.subjects().iter().map(AsRef::<[u8]>::as_ref)) {
-            *self.later_subjects.lock().unwrap_or_else(PoisonError::into_inner) = Some(subjects.leak());
+            *self.later_subjects.lock() = Some(subjects.leak());
         }
     }
 
     fn subjects(&self) -> &[DistinguishedName] {
-        self.later_subjects.lock().unwrap_or_else(PoisonError::into_inner).unwrap_or(&self.first_subjects)
+        self.later_subjects.lock().unwrap_or(&self.first_subjects)
     }
 
     fn verify(&self, leaf: &CertificateDer<'_>, usage: KeyUsage) -> Result<(), Error> {

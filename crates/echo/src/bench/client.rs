@@ -1,12 +1,13 @@
 //! The clients of a benchmark. Each client has one connection at a time, and reconnects after a failure.
 
+use netbelt_os::lock::Mutex;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ use tokio::time::Instant;
 use super::load::{Exchange, Load, Tally};
 use super::meter::{Meter, Reading};
 use super::schedule::Schedule;
-use crate::registry::{Registry, Watched, lock};
+use crate::registry::{Registry, Watched};
 use crate::route::Route;
 use crate::{NOTICE, connection, one_way};
 use netbelt_base::tcp;
@@ -59,7 +60,7 @@ pub(super) struct Shared {
 
 impl Shared {
     pub(super) fn read_meter(&self) -> Reading {
-        lock(&self.meter).read(self.measuring.load(Ordering::Relaxed))
+        self.meter.lock().read(self.measuring.load(Ordering::Relaxed))
     }
 }
 
@@ -146,7 +147,7 @@ impl Client {
     }
 
     fn tally(&self) -> MutexGuard<'_, Tally> {
-        lock(&self.shared.tallies[self.number % self.shared.tallies.len()])
+        self.shared.tallies[self.number % self.shared.tallies.len()].lock()
     }
 
     fn record_error(&self, error: &ClientError) {
@@ -218,7 +219,7 @@ impl Client {
         } else {
             self.send_only(&mut input, &watched, schedule).await
         };
-        lock(meter).remove(&watched, measuring.load(Ordering::Relaxed));
+        meter.lock().remove(&watched, measuring.load(Ordering::Relaxed));
         self.unregister(&watched);
         match result {
             Err(ClientError::Unsupported) => result,
@@ -233,7 +234,7 @@ impl Client {
         // The idle timeout limits this wait, because the confirmation queues behind the data of the other connections.
         let confirmed = read_confirmation(input).await;
         confirmed.map_err(|error| if watched.timed_out() { ClientError::Unsupported } else { error })?;
-        lock(&self.shared.meter).add(watched, 0);
+        self.shared.meter.lock().add(watched, 0);
         while connection::discard(input, watched).await? > 0 {}
         Err(ClientError::Closed)
     }
@@ -264,7 +265,7 @@ impl Client {
         // After a normal close, the rest of the send buffer would keep a slow link busy, and distort the next run. The server
         // reports a reset as an error unless it recognizes the benchmark.
         connection::reset_on_close(watched.stream(), is_counted || one_way::is_bench_data(message));
-        lock(meter).add(watched, if is_counted { one_way::COUNT.len() } else { 0 });
+        meter.lock().add(watched, if is_counted { one_way::COUNT.len() } else { 0 });
         let write = async {
             loop {
                 if let Some(schedule) = &mut schedule {

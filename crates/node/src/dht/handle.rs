@@ -1,10 +1,11 @@
 //! Async methods that send a request to the running Kademlia state machine and wait for the result.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
@@ -122,7 +123,7 @@ impl Shared {
     }
 
     fn waiting(&self) -> MutexGuard<'_, BTreeMap<RequestId, oneshot::Sender<Event>>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 }
 

@@ -9,10 +9,11 @@
 //! has data. A peer without data can have an id too, because an earlier release stored one, but such an id is never adopted. Two nodes
 //! reject each other if both have data and their ids differ.
 
+use netbelt_os::lock::Mutex;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use serde::{Deserialize, Serialize};
 
@@ -117,7 +118,7 @@ impl Cluster {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Logs that a store is nearly full, or full.
 
+use netbelt_os::lock::Mutex;
 use std::fmt::Display;
-use std::sync::{Mutex, PoisonError};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum State {
@@ -27,7 +27,7 @@ impl Fullness {
 
     /// Returns the state if it is new. A state is new again once the data has shrunk by a quarter.
     fn update(&self, percent: u128, has_rejected: bool) -> Option<State> {
-        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.0.lock();
         if percent < logged.1.min(100) * 3 / 4 {
             *logged = (State::Roomy, 0);
         }

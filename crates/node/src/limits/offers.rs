@@ -6,8 +6,9 @@
 //!
 //! Its pulses (`net::pulse`) update the second number. A member without this header prevents the growth.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
@@ -51,7 +52,7 @@ impl Offers {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Offer>> {
-        self.offers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.offers.lock()
     }
 
     /// Returns true if the offer has changed.

@@ -8,11 +8,12 @@
 //! The smallest given limit applies. Without one, the data must fit the smallest memory and the smallest volume. A node stores what its
 //! peers have stated, so that a small member is protected while it is down. If its volume grows, it dials its peers again.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::{fmt, fs};
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
@@ -169,7 +170,7 @@ impl Quota {
     }
 
     fn own(&self) -> MutexGuard<'_, Capacity> {
-        self.own.lock().unwrap_or_else(PoisonError::into_inner)
+        self.own.lock()
     }
 
     /// Records a measurement of this node's volume, and returns true if the volume has grown.

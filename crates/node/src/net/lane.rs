@@ -3,9 +3,10 @@
 //! The task that sends a message writes directly to the socket, as much as fits without blocking. A background task writes the rest. Waking
 //! the background task for every write would be slower.
 
+use netbelt_os::lock::Mutex;
 use std::convert::Infallible;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
@@ -148,6 +149,6 @@ impl Lane {
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 }

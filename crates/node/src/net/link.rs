@@ -6,11 +6,12 @@
 //! Between the nodes of netbelt's tools, a link has a second connection, so that signs of life do not wait behind large messages, or for
 //! the retransmission of their packets.
 
+use netbelt_os::lock::Mutex;
 use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
+use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -155,7 +156,7 @@ impl Outbox {
     }
 
     fn timing(&self) -> MutexGuard<'_, Timing> {
-        self.timing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.timing.lock()
     }
 }
 

@@ -1,9 +1,10 @@
 //! Keeps one outgoing connection (a link) to each peer as the members of the cluster change.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use prometheus_client::metrics::histogram::Histogram;
@@ -67,7 +68,7 @@ impl<P: Copy + Ord> Links<P> {
     {
         let mut links = self.lock();
         links.retain(|peer, link| wanted.get(peer) == Some(&link.addr));
-        lock(&self.0.received_bytes).retain(|peer, count| wanted.contains_key(peer) || Arc::strong_count(count) > 1);
+        self.0.received_bytes.lock().retain(|peer, count| wanted.contains_key(peer) || Arc::strong_count(count) > 1);
         for (peer, addr) in wanted {
             links.entry(*peer).or_insert_with(|| {
                 let (outbox, up) = (Arc::new(Outbox::default()), CancellationToken::new());
@@ -77,7 +78,7 @@ impl<P: Copy + Ord> Links<P> {
                 Link { addr: addr.clone(), outbox, _task_guard: up.drop_guard() }
             });
         }
-        lock(&self.0.pulsing).outboxes = links.iter().map(|(peer, link)| (*peer, Arc::clone(&link.outbox))).collect();
+        self.0.pulsing.lock().outboxes = links.iter().map(|(peer, link)| (*peer, Arc::clone(&link.outbox))).collect();
     }
 
     /// Passes the measurements of the links to the machine, and sends a pulse in each `heartbeat` interval until the links are dropped.
@@ -89,7 +90,7 @@ impl<P: Copy + Ord> Links<P> {
         P: Send + 'static,
     {
         let machine = machine.clone();
-        *lock(&self.0.observer) = Some(Box::new(move |observation| machine.observe(observation)));
+        *self.0.observer.lock() = Some(Box::new(move |observation| machine.observe(observation)));
         let shared = Arc::downgrade(&self.0);
         let send_pulses = move || {
             while shared.upgrade().map(|shared| Self(shared).send_pulses(heartbeat)).is_some() {
@@ -103,7 +104,7 @@ impl<P: Copy + Ord> Links<P> {
     }
 
     fn send_pulses(&self, heartbeat: Duration) {
-        let pulsing = lock(&self.0.pulsing);
+        let pulsing = self.0.pulsing.lock();
         let is_stuck = pulsing.confirmed_at.elapsed() > heartbeat + DRIVER_STUCK;
         let (outboxes, audience, spare_disk) = (pulsing.outboxes.clone(), pulsing.audience, pulsing.spare_disk);
         // A follower that computes is not waiting for its leader.
@@ -117,7 +118,7 @@ impl<P: Copy + Ord> Links<P> {
 
     /// Lets all further pulses state these spare bytes of the disk.
     pub(crate) fn announce_spare_disk(&self, bytes: Option<u64>) {
-        lock(&self.0.pulsing).spare_disk = bytes;
+        self.0.pulsing.lock().spare_disk = bytes;
     }
 
     /// Sends each peer the current headers of the handshake, without interrupting the messages.
@@ -128,7 +129,7 @@ impl<P: Copy + Ord> Links<P> {
     }
 
     pub(crate) fn observe(&self, observation: Observation<P>) {
-        if let Some(observer) = &*lock(&self.0.observer) {
+        if let Some(observer) = &*self.0.observer.lock() {
             observer(observation);
         }
     }
@@ -177,7 +178,7 @@ impl<P: Copy + Ord> Links<P> {
 
     /// Returns the counter for the bytes of the messages from `peer`.
     pub(crate) fn received_bytes(&self, peer: P) -> Arc<AtomicU64> {
-        Arc::clone(lock(&self.0.received_bytes).entry(peer).or_default())
+        Arc::clone(self.0.received_bytes.lock().entry(peer).or_default())
     }
 
     pub fn states(&self) -> BTreeMap<P, LinkState> {
@@ -190,12 +191,8 @@ impl<P: Copy + Ord> Links<P> {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<P, Link>> {
-        lock(&self.0.links)
+        self.0.links.lock()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl<P: Protocol<Message: Wire>> Transport<P> for Links<P::Peer> {
@@ -212,7 +209,7 @@ impl<P: Protocol<Message: Wire>> Transport<P> for Links<P::Peer> {
     }
 
     fn confirm_audience(&mut self, audience: Audience<P::Peer>, report: Option<Report>) {
-        let mut pulsing = lock(&self.0.pulsing);
+        let mut pulsing = self.0.pulsing.lock();
         (pulsing.audience, pulsing.report, pulsing.confirmed_at) = (audience, report, Instant::now());
     }
 }

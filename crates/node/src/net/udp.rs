@@ -8,9 +8,10 @@
 //! A socket that listens on all addresses responds from the address at which the request arrived. Otherwise the kernel would choose the
 //! source address by the return route, and the peer would reject the response.
 
+use netbelt_os::lock::Mutex;
 use std::io::{self, IoSlice};
 use std::net::{SocketAddr, SocketAddrV6};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use bytes::{Bytes, BytesMut};
 use netbelt_os::socket::nonblocking;
@@ -139,7 +140,7 @@ impl Udp {
     }
 
     fn requesters(&self) -> Option<MutexGuard<'_, Requesters>> {
-        self.requesters.as_ref().map(|requesters| requesters.lock().unwrap_or_else(PoisonError::into_inner))
+        self.requesters.as_ref().map(|requesters| requesters.lock())
     }
 
     fn send_queued(&mut self) {

@@ -2,10 +2,11 @@
 //!
 //! [`Admission`] decides which incoming peers a node accepts. [`Call`] evaluates the response when the node dials a peer.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use hyper::body::Incoming;
@@ -144,7 +145,7 @@ impl Streams {
     /// Registers a new stream from the given peer, and cancels that peer's previous stream. Returns the new stream's cancellation token.
     fn register(&self, from: NodeId, lane: LaneKind) -> CancellationToken {
         let replaced = self.1.child_token();
-        let mut streams = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut streams = self.0.lock();
         if let Some(older) = streams.insert((from, lane), replaced.clone()) {
             older.cancel();
         }

@@ -1,10 +1,11 @@
 //! What the nodes of all protocols have in common: an identity, a port, a data directory, and the order of their shutdown.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use netbelt_protocols::protocol::Protocol;
@@ -88,7 +89,7 @@ impl Tasks {
 
     /// Shuts the node down. It returns the first such error.
     pub(crate) fn fail(&self, error: Error) {
-        self.error.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(error);
+        self.error.lock().get_or_insert(error);
         self.stop.cancel();
     }
 }
@@ -166,7 +167,7 @@ impl Site {
         async move {
             let _held = held;
             shutdown::run(driver, server, self.stop, tasks.freeze, on_stop, halt).await?;
-            tasks.error.lock().unwrap_or_else(PoisonError::into_inner).take().map_or(Ok(()), Err)
+            tasks.error.lock().take().map_or(Ok(()), Err)
         }
     }
 }

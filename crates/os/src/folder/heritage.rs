@@ -1,10 +1,10 @@
 //! Gives an entry that was prepared in another directory the group and the ACL that its final directory passes on.
 
+use crate::lock::Mutex;
 use std::fs::File;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
-use std::sync::{Mutex, PoisonError};
 
 use rustix::fs::{Gid, Mode, fchmod, fchown, mkdirat};
 use rustix::process::{getegid, umask};
@@ -65,7 +65,7 @@ pub fn make_directory(parent: &OwnedFd, name: &[u8], mode: u32) -> io::Result<bo
         return Ok(false);
     }
     let wanted = Mode::from_raw_mode((mode & 0o777) as _);
-    let guard = UMASK.lock().unwrap_or_else(PoisonError::into_inner);
+    let guard = UMASK.lock();
     // Other threads share the mask, but those of sync-peer create files with private modes.
     let mask = umask(Mode::RWXG | Mode::RWXO);
     umask(mask - wanted);

@@ -3,11 +3,12 @@
 //! FSEvents merges the events of a path, and reports writes only when the file is closed (github.com/notify-rs/notify/issues/240). A
 //! report is therefore only a reason to look at a path, and the caller must also scan at intervals.
 
+use crate::lock::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use notify::event::{CreateKind, ModifyKind, RemoveKind};
 use notify::{Config, ErrorKind, Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher};
@@ -46,7 +47,7 @@ impl TreeWatch {
         let on_event = {
             let (root, pending, bell) = (root.clone(), Arc::clone(&pending), Arc::clone(&bell));
             move |event: notify::Result<Event>| {
-                let mut pending = lock(&pending);
+                let mut pending = pending.lock();
                 let was_empty = pending.is_empty();
                 match event {
                     Ok(event) => pending.add(&event, &root, is_wanted),
@@ -67,7 +68,7 @@ impl TreeWatch {
     /// Returns the changes since the last call. Fails if the system has no watch left.
     pub fn take(&self) -> io::Result<BTreeMap<PathBuf, Extent>> {
         self.bell.reset();
-        let Pending { paths, failure } = std::mem::take(&mut *lock(&self.pending));
+        let Pending { paths, failure } = std::mem::take(&mut *self.pending.lock());
         // On Linux, notify's thread reports a new directory before it watches it. It answers this call afterwards.
         self.watcher.watched_paths().map_err(io::Error::other)?;
         failure.map_or(Ok(paths), |error| Err(io::Error::other(error)))
@@ -102,10 +103,6 @@ impl Pending {
             *known = extent.max(*known);
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
 //! Processes through `/proc`, pidfds and `prctl`.
 
+use crate::lock::Mutex;
 use std::collections::BTreeSet;
 use std::io::Read;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{DirEntryExt, MetadataExt};
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 use std::{fs, io};
 
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
@@ -44,7 +44,7 @@ pub(super) fn younger<T>(convert: impl Fn(Entry, &[u8]) -> T) -> Option<Vec<T>> 
     static OLDER: Mutex<BTreeSet<(i32, u64)>> = Mutex::new(BTreeSet::new());
     /// The kernel's inode for a directory that it could not create.
     const UNKNOWN: u64 = 1;
-    let mut older = OLDER.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut older = OLDER.lock();
     let own_start = Stat::read(getpid()).map_or(0, |own| own.entry.start_time);
     let (mut still_older, mut found) = (Vec::new(), Vec::new());
     for directory in fs::read_dir("/proc").ok()?.flatten() {

@@ -3,9 +3,10 @@
 //! The order of the steps ensures that no job is lost and that each run is recorded: store a record of the start, run the job, store a
 //! failed job as dead, store the result, and acknowledge the job. If the worker dies before the last step, the job is delivered again.
 
+use netbelt_os::lock::Mutex;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use async_nats::jetstream::consumer::PullConsumer;
@@ -105,7 +106,7 @@ impl Worker {
     /// Waits until the last failures are stored or returned. Fails if an error has stopped the worker.
     pub async fn close(&self) -> Result<(), Error> {
         let _ = timeout(2 * RETURN_TIMEOUT, self.unsettled.acquire_many(MAX_UNSETTLED)).await; // else they return after `ACK_TIME`
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner).take().map_or(Ok(()), Err)
+        self.failure.lock().take().map_or(Ok(()), Err)
     }
 
     /// Waits for a job and handles it. Returns `None` if the pool stops first, or if the job does not run.
@@ -344,7 +345,7 @@ impl Worker {
     }
 
     fn suspects(&self) -> MutexGuard<'_, Suspects> {
-        self.suspects.lock().unwrap_or_else(PoisonError::into_inner)
+        self.suspects.lock()
     }
 
     async fn leave_unfinished(&self, delivery: &Delivery) {
@@ -378,7 +379,7 @@ impl Worker {
     }
 
     fn stop_with(&self, error: Error) {
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(error);
+        self.failure.lock().get_or_insert(error);
         self.work.stop.cancel();
     }
 

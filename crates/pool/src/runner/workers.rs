@@ -1,10 +1,10 @@
 //! The number of concurrent jobs, and the file that changes it while they run.
 
+use netbelt_os::lock::Mutex;
 use std::fs::File;
 use std::io;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::thread::available_parallelism;
 
 use crate::size::Size;
@@ -92,13 +92,16 @@ impl WorkersFile {
         let path = std::path::absolute(name).unwrap_or_else(|_| name.to_owned()); // the current directory can change later
         let contents = read(name).map_err(|error| FileError::Read(name.to_owned(), error))?;
         let workers = number(&contents).map_err(|error| FileError::Invalid(name.to_owned(), error))?;
-        Ok((Self { name: name.to_owned(), path, contents: contents.into(), size: Size::new(workers.get()) }, workers))
+        Ok((
+            Self { name: name.to_owned(), path, contents: Mutex::new(contents), size: Size::new(workers.get()) },
+            workers,
+        ))
     }
 
     /// Reads the file again and resizes the pool. A missing or empty file is ignored. An invalid value is reported only once.
     pub(crate) fn reload(&self, notify: impl Fn(&str)) {
         let Ok(now) = read(&self.path) else { return };
-        let mut previous = self.contents.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut previous = self.contents.lock();
         if now.is_empty() || *previous == now {
             return;
         }

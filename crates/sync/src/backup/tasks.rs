@@ -1,7 +1,7 @@
 //! Runs tasks on several threads. A task can add further ones, as a directory adds its subdirectories.
 
+use netbelt_os::lock::{Condvar, Mutex};
 use std::io;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::Builder;
 
 use crate::folder::BackupDisk;
@@ -11,11 +11,6 @@ struct Queue<T> {
     running: usize,
     /// The first error, which ends all work.
     error: Option<io::Error>,
-}
-
-/// A panic of another thread ends the program anyway.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Runs `work` for each task, on one thread for each of the `workers`. It gets that thread's disk and worker, and a list for further
@@ -46,13 +41,13 @@ pub(crate) fn run<D: BackupDisk, W: Send, T: Send>(
         }
         serve(first);
     });
-    lock(&queue).error.take().map_or(Ok(()), Err)
+    queue.lock().error.take().map_or(Ok(()), Err)
 }
 
 /// Waits for a task. Returns `None` if none can come any more.
 fn take<T>(disk: &impl BackupDisk, queue: &Mutex<Queue<T>>, changed: &Condvar) -> Option<T> {
     let must_wait = |queue: &mut Queue<T>| queue.waiting.is_empty() && queue.running > 0 && queue.error.is_none();
-    let mut queue = changed.wait_while(lock(queue), must_wait).unwrap_or_else(PoisonError::into_inner);
+    let mut queue = changed.wait_while(queue.lock(), must_wait);
     if queue.waiting.is_empty() || queue.error.is_some() {
         return None;
     }
@@ -71,7 +66,7 @@ struct Running<'a, T> {
 
 impl<T> Drop for Running<'_, T> {
     fn drop(&mut self) {
-        let mut queue = lock(self.queue);
+        let mut queue = self.queue.lock();
         let was_empty = queue.waiting.is_empty();
         queue.running -= 1;
         queue.waiting.append(&mut self.added);

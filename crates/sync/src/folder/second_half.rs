@@ -3,10 +3,11 @@
 //! The thread starts in the middle of a chunk, so its first chunks are wrong. But a chunk depends only on the bytes from its start. From
 //! the first boundary that both halves have in common, all chunks are therefore right.
 
+use netbelt_os::lock::Mutex;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
-use std::sync::{Arc, Mutex};
 use std::thread::Builder;
 
 use super::chunk::Hasher;
@@ -51,6 +52,6 @@ impl SecondHalf {
     /// Stops the thread, and returns the chunks that it has found.
     pub(super) fn end(self) -> Chunks {
         drop(self.interest);
-        self.result.into_inner().ok().and_then(|result| result.recv().ok()).unwrap_or_default()
+        self.result.into_inner().recv().unwrap_or_default()
     }
 }

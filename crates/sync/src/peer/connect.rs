@@ -3,12 +3,13 @@
 //! A dead connection must not delay a new one. The side whose network has changed closes its connections and connects again. The other side
 //! cannot see that its connection is dead, so it switches to a new connection as soon as the peer evidently uses that one.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -139,11 +140,11 @@ impl Connections {
     }
 
     fn connected(&self) -> MutexGuard<'_, BTreeMap<DeviceId, Connection>> {
-        self.connected.lock().unwrap_or_else(PoisonError::into_inner)
+        self.connected.lock()
     }
 
     fn last_errors(&self) -> MutexGuard<'_, BTreeMap<String, Miss>> {
-        self.last_errors.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last_errors.lock()
     }
 
     /// Returns the last error for each address, or `None` if a peer has ever been connected.

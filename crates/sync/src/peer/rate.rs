@@ -1,6 +1,6 @@
 //! The bandwidth limit.
 
-use std::sync::{Mutex, PoisonError};
+use netbelt_os::lock::Mutex;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
@@ -39,7 +39,7 @@ impl RateLimiter {
 
     /// Reserves a time slot for transferring `bytes`, and returns the start of the slot. The slot follows all earlier reservations.
     fn reserve(&self, now: Instant, bytes: usize, limit: usize) -> Instant {
-        let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next = self.next.lock();
         let mine = next.map_or(now, |next| next.max(now));
         *next = Some(mine + Duration::from_secs_f64(bytes as f64 / limit as f64));
         mine

@@ -1,9 +1,10 @@
 //! A deterministic in-memory disk with fault injection.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
@@ -12,7 +13,6 @@ use rustix::io::Errno;
 use super::inodes::{Inode, Inodes};
 use super::state::{MOUNTED, Rename, ScheduledSave, State};
 pub use super::state::{Numbering, Quirks};
-use crate::backup::tasks::lock;
 use crate::folder::{FailedEntry, FileSystem, Kind, Listing, Stat, not_a_file};
 use crate::merge::{RelPath, WallTime};
 
@@ -80,7 +80,7 @@ impl SimDisk {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
+        self.state.lock()
     }
 
     /// Sets the clock. The clock does not advance by itself, so many changes get the same timestamp, as on real disks.

@@ -1,6 +1,7 @@
 //! `sync-peer once --send-only`.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use netbelt_os::lock::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::engine::Notice;
@@ -47,10 +48,6 @@ impl Terminal {
     }
 }
 
-fn lock(terminal: &Mutex<Terminal>) -> MutexGuard<'_, Terminal> {
-    terminal.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 pub(super) async fn once(
     run: &Run,
     target: &Target,
@@ -81,7 +78,7 @@ pub(super) async fn once(
     let ended = mode.stop.run_until_cancelled(tokio::time::timeout(timeout, attempts)).await;
     bar.clear();
 
-    let mut terminal = lock(&terminal);
+    let mut terminal = terminal.lock();
     if let Some(Ok(Ok(done))) = &ended {
         terminal.printer.print(&Event::Notice(&Notice::Idle { files: done.files, paths: done.paths }));
     }
@@ -113,7 +110,7 @@ fn job(run: &Run, terminal: Arc<Mutex<Terminal>>, progress: Option<Progress>) ->
     let on_event = move |event| match (event, &progress) {
         (BackupEvent::Left(left), Some(show)) => show(left),
         (BackupEvent::Left(_), None) => {}
-        (event, _) => lock(&terminal).print(event),
+        (event, _) => terminal.lock().print(event),
     };
     BackupJob { is_continuous: false, changed: None, yes_delete: run.yes_delete, on_event: Arc::new(on_event) }
 }

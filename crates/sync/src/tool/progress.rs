@@ -1,6 +1,7 @@
 //! The progress bar of `run`, `once`, `restore` and `verify`.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use netbelt_os::lock::Mutex;
+use std::sync::{Arc, MutexGuard};
 
 use crate::peer::status::{Amount, Progress};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
@@ -25,7 +26,7 @@ impl Bar {
     }
 
     fn state(&self) -> Option<MutexGuard<'_, State>> {
-        Some(self.0.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner))
+        Some(self.0.as_ref()?.lock())
     }
 
     pub(super) fn show(&self, left: Amount) {

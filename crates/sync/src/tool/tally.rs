@@ -1,7 +1,8 @@
 //! The last line of `sync-peer once` on a terminal.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use crate::peer::engine_thread::Event;
 
@@ -23,7 +24,7 @@ struct Counts {
 
 impl Tally {
     fn counts(&self) -> MutexGuard<'_, Counts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn count(&self, event: &Event<'_>) {

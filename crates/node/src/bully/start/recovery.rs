@@ -1,7 +1,8 @@
 //! Restores a node from its data directory, and changes the list of nodes in it.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use netbelt_protocols::bully::{Bully, Id, Promise, Term, keeps_majority};
 
@@ -100,7 +101,7 @@ impl Memory {
     pub(super) fn enter_cluster(self) -> Result<(Term, BTreeSet<Id>), Error> {
         let Self { known, dir, mut peers, changed_list, term } = self;
         if let Some(members) = changed_list {
-            let mut dir = dir.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut dir = dir.lock();
             check_change(&dir, &members, term, |name| !known.has_lost_votes(name))?;
             known.set_doubted_term(term.0)?;
             dir.begin_with(&members)?;

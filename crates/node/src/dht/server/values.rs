@@ -7,13 +7,14 @@
 //! If more than `ttl` remains at a start, the clock was ahead at the write, or is behind now. The item then gets its `ttl` once more, and a
 //! new line by the current clock, so that a restart does not renew it again. The old line stays, in case it was the right one.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::net::SocketAddr;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -216,7 +217,7 @@ struct Shared(Arc<Mutex<ValuesFile>>);
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, ValuesFile> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Rewrites the file whenever most of its lines are outdated. Returns when the node has stopped.

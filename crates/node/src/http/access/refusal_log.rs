@@ -1,8 +1,8 @@
 //! Logs why a connection or a request was refused. Refused peers retry all the time, so repeated messages are limited.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -26,7 +26,7 @@ pub(crate) fn log(node: Option<NodeId>, ip: IpAddr, why: &str) {
 
 pub(crate) fn log_as(caller: &str, ip: IpAddr, why: &str) {
     let message = format!("refused {caller} at {ip}: {why}");
-    let mut recent = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut recent = RECENT.lock();
     recent.retain(|_, (_, logged)| logged.elapsed() < QUIET_TIME);
     let about_ip = recent.values().filter(|(other, _)| *other == ip).count();
     if recent.len() >= MAX_WARNINGS || about_ip >= MAX_WARNINGS_PER_IP || recent.contains_key(&message) {

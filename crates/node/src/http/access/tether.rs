@@ -1,8 +1,9 @@
 //! Ties a connection to the key or the CA that has admitted it, so that the connection ends when a reload removes that.
 
+use netbelt_os::lock::Mutex;
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::Context;
 
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
@@ -24,7 +25,7 @@ impl Tether {
     /// The requests on the connection of a proxy can have different tokens. So this replaces the earlier keys, unless their requests
     /// may still be running.
     pub(crate) fn tie_to(&self, key: Arc<TrustedKey>, is_multiplexed: bool) {
-        let mut tied = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tied = self.0.lock();
         if !tied.iter().flat_map(|tied| &tied.key).any(|tied| Arc::ptr_eq(tied, &key)) {
             tied.retain(|tied| is_multiplexed || tied.key.is_none());
             tied.push(Tied { removed: Box::pin(key.removed.clone().cancelled_owned()), key: Some(key) });
@@ -33,12 +34,12 @@ impl Tether {
 
     pub(crate) fn tie_to_authorities(&self, removed: CancellationToken) {
         let tied = Tied { key: None, removed: Box::pin(removed.cancelled_owned()) };
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(tied);
+        self.0.lock().push(tied);
     }
 
     /// Fails if a key is removed. Otherwise its removal wakes the task.
     pub(crate) fn check(&self, context: &mut Context<'_>) -> io::Result<()> {
-        let mut tied = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tied = self.0.lock();
         if tied.iter_mut().any(|tied| tied.removed.as_mut().poll(context).is_ready()) {
             return Err(io::Error::new(ErrorKind::ConnectionAborted, "its key was removed"));
         }

@@ -3,11 +3,12 @@
 //! A step of a handshake runs until it needs more bytes from the client, so a silent client occupies nothing. Urgent handshakes get every
 //! second turn. Otherwise the oldest one goes first, so a client that has its answer finishes before the next client begins.
 
+use netbelt_os::lock::{Condvar, Mutex};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Wake, Waker};
 
 use netbelt_base::threads;
@@ -83,7 +84,7 @@ impl Handshakes {
         let mut last = Priority::Regular;
         loop {
             let queue = self.has_work.wait_while(self.queue(), |queue| queue.steps.is_empty());
-            let mut queue = queue.unwrap_or_else(PoisonError::into_inner);
+            let mut queue = queue;
             // Any caller can claim to be a peer, so urgent steps get at most every second turn.
             let regular = queue.steps.range((Priority::Regular, 0)..).next().filter(|_| last == Priority::Urgent);
             let ticket = *regular.or(queue.steps.first_key_value()).expect("a step is queued").0;
@@ -95,7 +96,7 @@ impl Handshakes {
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 }
 
@@ -159,7 +160,7 @@ mod tests {
                 if let Some(input) = input {
                     input.await.unwrap();
                 }
-                order.lock().unwrap().push(name);
+                order.lock().push(name);
                 Ok(())
             }))
         };
@@ -175,7 +176,7 @@ mod tests {
         assert!(poll_immediate(&mut all).await.is_none());
         drop(busy);
         assert!(all.await.iter().all(Result::is_ok));
-        assert_eq!(*order.lock().unwrap(), ["peer", "begun", "next peer", "new"]);
+        assert_eq!(*order.lock(), ["peer", "begun", "next peer", "new"]);
     }
 
     #[tokio::test(start_paused = true)]

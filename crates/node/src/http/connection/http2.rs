@@ -3,13 +3,14 @@
 //! hyper's own limits on streams, resets and small frames break ordinary gRPC clients. They are
 //! raised here. Instead, each stream counts against the memory of the node ([`crate::http::connection::share`]), and [`super::paced`] limits the reading.
 
+use netbelt_os::lock::Mutex;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::net::IpAddr;
 use std::pin::{Pin, pin};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, MutexGuard, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -203,7 +204,7 @@ struct Activity {
 
 impl Activity {
     fn event_streams(&self) -> MutexGuard<'_, Vec<Weak<StreamSlot>>> {
-        self.event_streams.lock().unwrap_or_else(PoisonError::into_inner)
+        self.event_streams.lock()
     }
 
     /// Counts `work` as the sending of events, if the connection has such a stream.

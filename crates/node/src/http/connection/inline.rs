@@ -3,9 +3,10 @@
 //! Most connections have one call at a time. With a task of its own, that call would wait behind all other connections twice, and its
 //! memory would leave the processor's cache each time.
 
+use netbelt_os::lock::Mutex;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Wake, Waker};
 
 use futures_util::future::BoxFuture;
@@ -37,7 +38,7 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Slot {
 
 impl Slot {
     fn lock(&self) -> MutexGuard<'_, Option<Stream>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

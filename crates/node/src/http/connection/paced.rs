@@ -3,9 +3,10 @@
 //! The crate h2 reads until the socket is empty before it hands over the first request, so a fast sender could fill the memory and keep
 //! the thread. It also flushes after each larger DATA frame, which would cost several system calls per response.
 
+use netbelt_os::lock::Mutex;
 use std::io::{self, ErrorKind};
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -67,7 +68,7 @@ impl<S: AsyncWrite + Unpin> Paced<S> {
     }
 
     fn state(&self) -> MutexGuard<'_, State<S>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Polls `connection`, which owns a clone of this socket, for one turn.

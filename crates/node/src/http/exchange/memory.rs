@@ -8,9 +8,10 @@
 //! always gets a response. That response echoes the request, so it can reuse the request's memory. The response to a failed conditional
 //! write normally has the key's current value, but omits the value if no memory is free.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -352,7 +353,7 @@ impl Bodies {
     }
 
     fn uploads(&self) -> std::sync::MutexGuard<'_, Uploads> {
-        self.uploads.lock().unwrap_or_else(PoisonError::into_inner)
+        self.uploads.lock()
     }
 
     /// Starts an empty upload. `id` must be unique.

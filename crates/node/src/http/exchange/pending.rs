@@ -1,6 +1,7 @@
 //! Tracks the requests that wait for a response from the state machine.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use netbelt_os::lock::Mutex;
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
@@ -48,7 +49,7 @@ impl<A> PendingRequests<A> {
     }
 
     fn lock(&self) -> MutexGuard<'_, SerialMap<u64, Pending<A>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -3,8 +3,9 @@
 //! The source of a transfer is read once. The transfer keeps its latest bytes, because those that were in flight are lost with the
 //! connection. A transfer without a connection is parked: it ends after [`RESUME_TIME`], or when a new transfer needs its slot.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use hyper::StatusCode;
 use hyper::body::Bytes;
@@ -60,7 +61,7 @@ struct Resume {
 
 impl Open {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Entry>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn set_state(&self, id: &str, state: State) {

@@ -10,8 +10,9 @@
 //! with `Last-Event-ID` or `?after=`. The node keeps the latest `FEED_EVENTS` events. If a client requests older events or falls too far
 //! behind, the stream ends with `event: gone`. The client should then read `/status` before it reconnects.
 
+use netbelt_os::lock::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::BytesMut;
@@ -218,7 +219,7 @@ impl Feed {
     }
 
     fn latest(&self) -> MutexGuard<'_, Latest> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+        self.latest.lock()
     }
 }
 

@@ -9,10 +9,11 @@
 //! stores that incarnation in the node's [`MemberAddr`]. The cluster has a random id too, so that nodes of two clusters reject each other
 //! if their addresses are mixed up.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{MutexGuard, OnceLock};
 
 use tokio::sync::watch;
 
@@ -176,7 +177,7 @@ impl KnownPeers {
     pub fn hello(&self, peer: &str, boot_to_prove: Option<u64>) -> Hello {
         let file = self.file();
         let known = file.peers.get(peer).filter(|known| !known.removed);
-        let starts = lock(&self.starts);
+        let starts = self.starts.lock();
         Hello {
             cluster: file.cluster,
             incarnation: self.incarnation,
@@ -194,7 +195,7 @@ impl KnownPeers {
     /// ids of recent boots. Also returns `None` if the id is not stored.
     pub fn boot_to_prove(&self, hello: &Hello) -> Option<u64> {
         let number = hello.last_boot_of(self.incarnation)?;
-        let starts = lock(&self.starts);
+        let starts = self.starts.lock();
         (starts.of(number).is_some() && starts.recent().of(number).is_none()).then_some(number)
     }
 
@@ -204,7 +205,7 @@ impl KnownPeers {
     /// This costs one fsync per restart of the peer. If the disk is full, the restart of a known peer is recorded only in memory.
     pub fn meet(&self, peer: &str, hello: &Hello, member: Option<&MemberAddr>) -> Result<(), PeerRejected> {
         self.check_and_store(peer, hello, member)?;
-        lock(&self.rejections).accept(peer);
+        self.rejections.lock().accept(peer);
         self.record_known_boot(peer, hello);
         Ok(())
     }
@@ -271,13 +272,13 @@ impl KnownPeers {
     /// Records the last boot (process start) of this node that `peer` has seen. Then finds the oldest such boot among all members, and
     /// deletes the random ids of all earlier boots.
     fn record_known_boot(&self, peer: &str, hello: &Hello) {
-        let mut remembered = lock(&self.known_boots);
+        let mut remembered = self.known_boots.lock();
         let Some(known_boot) = remembered.get_mut(peer) else { return };
         *known_boot = hello.last_boot_of(self.incarnation);
         let oldest = remembered.values().copied().min().flatten(); // None is less than any number
         if let Some(oldest) = oldest
             && self.stall_reason().is_none()
-            && let Err(why) = lock(&self.starts).forget_before(oldest, &self.dir)
+            && let Err(why) = self.starts.lock().forget_before(oldest, &self.dir)
         {
             tracing::debug!("the marks of old starts stay: {why}");
         }
@@ -314,9 +315,9 @@ impl KnownPeers {
     /// A removed member can reappear in `members`. If it reappears as a learner, it was added again, and may have a new data directory. If
     /// it reappears as a voter, its removal was rolled back, and it must still have its old data directory.
     pub fn set_members(&self, members: &BTreeMap<&str, bool>) -> Result<(), PeerRejected> {
-        lock(&self.known_boots).retain(|name, _| members.contains_key(name.as_str()));
+        self.known_boots.lock().retain(|name, _| members.contains_key(name.as_str()));
         for name in members.keys().filter(|name| **name != self.me) {
-            lock(&self.known_boots).entry((*name).to_owned()).or_default();
+            self.known_boots.lock().entry((*name).to_owned()).or_default();
         }
         let mut file = self.file();
         let is_up_to_date = |(name, peer): (&String, &Peer)| {
@@ -377,13 +378,13 @@ impl KnownPeers {
     #[must_use]
     pub fn waiting_for(self, peers: BTreeSet<String>, peers_have_no_data: bool) -> Self {
         self.has_begun.send_replace(false);
-        *lock(&self.bootstrap) = Some(Bootstrap::new(peers, peers_have_no_data));
+        *self.bootstrap.lock() = Some(Bootstrap::new(peers, peers_have_no_data));
         self
     }
 
     /// Changes the messages of a waiting node, whose directory is new but has a backup.
     pub(crate) fn set_restored(&self) {
-        if let Some(bootstrap) = lock(&self.bootstrap).as_mut() {
+        if let Some(bootstrap) = self.bootstrap.lock().as_mut() {
             bootstrap.set_restored();
         }
     }
@@ -413,7 +414,7 @@ impl KnownPeers {
     /// Makes a new node also wait for the peers at `addrs`, whose names are not known yet.
     #[must_use]
     pub fn waiting_for_unnamed(self, addrs: BTreeSet<String>) -> Self {
-        if let Some(bootstrap) = lock(&self.bootstrap).as_mut() {
+        if let Some(bootstrap) = self.bootstrap.lock().as_mut() {
             bootstrap.set_unnamed(addrs);
         }
         self
@@ -421,7 +422,7 @@ impl KnownPeers {
 
     /// Sets the names of all peers that a new node waits for at the first start of a cluster. Call this once every name is known.
     pub fn set_peer_names(&self, peers: BTreeSet<String>) {
-        if let Some(bootstrap) = lock(&self.bootstrap).as_mut() {
+        if let Some(bootstrap) = self.bootstrap.lock().as_mut() {
             bootstrap.set_peer_names(peers);
         }
         self.try_finish_founding();
@@ -446,7 +447,7 @@ impl KnownPeers {
     /// At the first start of a cluster, records that `peer` is unreachable. Does nothing if the peer has already confirmed this node's
     /// identity, or has reported that it has data.
     pub fn record_unreachable(&self, peer: &str) {
-        if !lock(&self.bootstrap).as_ref().is_some_and(|bootstrap| bootstrap.has_definite_status(peer)) {
+        if !self.bootstrap.lock().as_ref().is_some_and(|bootstrap| bootstrap.has_definite_status(peer)) {
             self.record_status(peer, PeerStatus::Unreachable);
         }
     }
@@ -455,7 +456,7 @@ impl KnownPeers {
         if !self.is_new() {
             return;
         }
-        if let Some(bootstrap) = lock(&self.bootstrap).as_mut() {
+        if let Some(bootstrap) = self.bootstrap.lock().as_mut() {
             bootstrap.record_status(peer, status);
         }
         self.try_finish_founding();
@@ -465,7 +466,7 @@ impl KnownPeers {
     /// node's identity and no peer has data.
     fn try_finish_founding(&self) {
         let mut file = self.file();
-        let mut slot = lock(&self.bootstrap);
+        let mut slot = self.bootstrap.lock();
         let Some(bootstrap) = slot.as_mut() else { return };
         if !bootstrap.may_begin(&file) || self.membership == Membership::Fixed && !bootstrap.has_majority() {
             return;
@@ -496,13 +497,13 @@ impl KnownPeers {
 
     /// Returns a message that explains which peers this new node waits for, or `None` if the node is not waiting.
     pub fn waits_for(&self) -> Option<String> {
-        let slot = lock(&self.bootstrap);
-        slot.as_ref().map(|bootstrap| bootstrap.waits_for(&self.me, &self.names, &lock(&self.rejections)))
+        let slot = self.bootstrap.lock();
+        slot.as_ref().map(|bootstrap| bootstrap.waits_for(&self.me, &self.names, &self.rejections.lock()))
     }
 
     /// Records why `peer` rejects this node. `None` clears the rejection.
     pub fn refused_by(&self, peer: &str, why: Option<&str>) {
-        lock(&self.rejections).set_rejected_by(peer, why);
+        self.rejections.lock().set_rejected_by(peer, why);
     }
 
     /// Returns true if `why` shows the rejected peer that it was removed from the members, or replaced.
@@ -513,42 +514,42 @@ impl KnownPeers {
 
     /// Records that the current rejection by `peer` is such a removal.
     pub(crate) fn record_removal(&self, peer: &str) {
-        lock(&self.rejections).set_removed_by(peer);
+        self.rejections.lock().set_removed_by(peer);
     }
 
     pub(crate) fn forget_removal(&self) {
-        lock(&self.rejections).forget_removal();
+        self.rejections.lock().forget_removal();
     }
 
     /// Returns the message of a peer that rejects this node because it was removed.
     pub(crate) fn removal(&self) -> Option<String> {
-        lock(&self.rejections).removal()
+        self.rejections.lock().removal()
     }
 
     /// Returns the reason why this node cannot serve clients, if known. Either this node is new and waits for its peers, or a peer rejects
     /// this node, or this node rejects a member that lost its data.
     pub fn refusal(&self) -> Option<String> {
-        self.waits_for().or_else(|| lock(&self.rejections).first())
+        self.waits_for().or_else(|| self.rejections.lock().first())
     }
 
     /// Returns the peers that reject this node, with their messages.
     pub fn refusals(&self) -> BTreeMap<String, String> {
-        lock(&self.rejections).received().clone()
+        self.rejections.lock().received().clone()
     }
 
     /// Returns the peers that this node rejects, with the messages.
     pub fn turned_away(&self) -> BTreeMap<String, String> {
-        lock(&self.rejections).sent().clone()
+        self.rejections.lock().sent().clone()
     }
 
     /// Records that this node rejects `peer`. Logs the reason only once, because rejected peers keep retrying.
     pub fn turn_away(&self, peer: &str, why: &PeerRejected) {
-        lock(&self.rejections).reject(peer, why, self.rejection_message(why));
+        self.rejections.lock().reject(peer, why, self.rejection_message(why));
     }
 
     /// Logs why this node disconnected `peer`. If the reason is the same as last time, logs it only if `was_stable` is true.
     pub fn log_disconnect(&self, peer: &str, why: &str, was_stable: bool) {
-        lock(&self.rejections).log_disconnect(peer, why, was_stable);
+        self.rejections.lock().log_disconnect(peer, why, was_stable);
     }
 
     /// Writes a changed copy of `file` to the disk, and updates `file` in memory only if the write succeeds.
@@ -573,17 +574,13 @@ impl KnownPeers {
     }
 
     fn file(&self) -> MutexGuard<'_, PeersFile> {
-        lock(&self.file)
+        self.file.lock()
     }
 }
 
 /// Returns true if the node in `dir` has not been part of a running cluster yet.
 pub(super) fn is_unstarted(dir: &Path) -> bool {
     PeersFile::read(dir).is_ok_and(|file| !file.begun && file.cluster.is_none())
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

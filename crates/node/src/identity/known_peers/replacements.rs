@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::peers_file::Peer;
-use super::{Hello, KnownPeers, PeerRejected, lock};
+use super::{Hello, KnownPeers, PeerRejected};
 use crate::identity::random_id::RandomId;
 
 const fn peer_with(incarnation: RandomId) -> Peer {
@@ -17,7 +17,7 @@ impl KnownPeers {
             let file = self.file();
             file.peers.get(peer).map_or(!file.awaited.contains(peer), |known| known.incarnation != hello.incarnation)
         };
-        let mut found = lock(&self.found_empty);
+        let mut found = self.found_empty.lock();
         found.remove(peer);
         if is_rejected && !hello.has_begun && !self.is_new() {
             found.insert(peer.to_owned(), hello.incarnation);
@@ -25,12 +25,12 @@ impl KnownPeers {
     }
 
     pub(crate) fn found_empty(&self) -> BTreeMap<String, RandomId> {
-        lock(&self.found_empty).clone()
+        self.found_empty.lock().clone()
     }
 
     /// Accepts only this directory of `peer` from now on.
     pub(crate) fn readmit(&self, peer: &str, incarnation: RandomId) -> Result<(), PeerRejected> {
-        lock(&self.found_empty).remove(peer);
+        self.found_empty.lock().remove(peer);
         self.remember(&mut self.file(), peer.to_owned(), peer_with(incarnation))
     }
 

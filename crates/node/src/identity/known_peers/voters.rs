@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Hello, KnownPeers, Membership, PeerRejected, lock};
+use super::{Hello, KnownPeers, Membership, PeerRejected};
 
 impl KnownPeers {
     /// Returns true if `hello` shows an empty directory that may take the place of `peer`.
@@ -13,7 +13,7 @@ impl KnownPeers {
     /// A known peer must first have answered a dial. That keeps a process at another address from displacing the peer, and has shown the
     /// peer that it was wiped.
     pub(super) fn readmits_at_once(&self, peer: &str, hello: &Hello, is_known: bool) -> bool {
-        let has_answered = || lock(&self.found_empty).get(peer) == Some(&hello.incarnation);
+        let has_answered = || self.found_empty.lock().get(peer) == Some(&hello.incarnation);
         self.membership == Membership::Fixed && !hello.has_begun && (!is_known || has_answered())
     }
 
@@ -21,7 +21,7 @@ impl KnownPeers {
     #[must_use]
     pub(crate) fn waiting_for_changed_list(self, peers: BTreeSet<String>) -> Self {
         let known = self.waiting_for(peers, false);
-        if let Some(bootstrap) = lock(&known.bootstrap).as_mut() {
+        if let Some(bootstrap) = known.bootstrap.lock().as_mut() {
             bootstrap.set_changed_list();
         }
         known

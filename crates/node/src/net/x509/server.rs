@@ -1,8 +1,9 @@
 //! The operator's certificate and CAs for the clients or the peers of a node. The settings follow their files.
 
+use netbelt_os::lock::Mutex;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, UNIX_EPOCH};
 
 use netbelt_base::threads;
@@ -106,7 +107,7 @@ impl Certificates {
     }
 
     pub(crate) fn current(&self) -> Current {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 
     /// Returns warnings about a failed reload, and about the dates of the certificates in use.
@@ -139,7 +140,7 @@ impl Certificates {
             }
             new.distrusted = old.distrusted.clone();
         }
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = new;
+        *self.0.lock() = new;
         if !keeps_all {
             old.distrusted.cancel();
         }
@@ -178,7 +179,7 @@ fn follow(certificates: &Weak<Certificates>, paths: &Paths, first: Contents) {
                 Ok(()) => tracing::info!("reloaded the certificates"),
                 Err(error) => {
                     tracing::error!("keeps the old certificates: {error}");
-                    certificates.0.lock().unwrap_or_else(PoisonError::into_inner).reload_failure = Some(error);
+                    certificates.0.lock().reload_failure = Some(error);
                 }
             }
         }

@@ -1,7 +1,5 @@
 //! Lets nodes compare their pasts before they open links. The answer to a name query has the header `netbelt-past`, with JSON.
 
-use std::sync::PoisonError;
-
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -28,19 +26,19 @@ impl<S: RosterProtocol> Roster<S> {
     /// `None` makes the peers wait.
     pub(crate) fn state_past(&self, past: Option<&impl Serialize>) {
         let json = serde_json::to_vec(&past).expect("a past is JSON");
-        *self.past.lock().unwrap_or_else(PoisonError::into_inner) = HeaderValue::from_bytes(&json).ok();
+        *self.past.lock() = HeaderValue::from_bytes(&json).ok();
     }
 
     pub(crate) fn set_wait(&self, why: Option<String>) {
-        *self.wait.lock().unwrap_or_else(PoisonError::into_inner) = why;
+        *self.wait.lock() = why;
     }
 
     pub(super) fn wait(&self) -> Option<String> {
-        self.wait.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.wait.lock().clone()
     }
 
     pub(super) fn put_past(&self, headers: &mut HeaderMap) {
-        headers.extend(self.past.lock().unwrap_or_else(PoisonError::into_inner).clone().map(|past| (PAST, past)));
+        headers.extend(self.past.lock().clone().map(|past| (PAST, past)));
     }
 
     /// Asks `peer` at `addr` for its past, and compares its settings.

@@ -14,10 +14,11 @@
 //! this node's own name, `netbelt-boot` shows whether the address leads to this process or to another one. If peers are given by address
 //! only, the settings that must match include the number of nodes. They also include all node names, once both sides know them.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -469,7 +470,7 @@ impl<S: RosterProtocol> Roster<S> {
     }
 
     fn state(&self) -> MutexGuard<'_, BTreeMap<NodeId, PeerState>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Returns the configured address of `peer`.

@@ -2,8 +2,9 @@
 //!
 //! An election is no outage: requests and streams wait for its end.
 
+use netbelt_os::lock::Mutex;
+use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hyper::{HeaderMap, Method, Uri};
@@ -103,7 +104,7 @@ impl Outages {
     }
 
     fn latest(&self) -> MutexGuard<'_, Option<Outage>> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+        self.latest.lock()
     }
 }
 

@@ -1,7 +1,8 @@
 //! Remembers how many keys follow recent pages. Each page has the count of its whole range, so paging would otherwise take quadratic time.
 
+use netbelt_os::lock::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use bytes::Bytes;
 use netbelt_protocols::kv::Changes;
@@ -68,6 +69,6 @@ impl Counts {
     }
 
     fn counts(&self) -> MutexGuard<'_, VecDeque<Count>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

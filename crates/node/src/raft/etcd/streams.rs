@@ -1,7 +1,8 @@
 //! The two directions of a call: requests that are read as soon as they arrive, and responses that wait for the client.
 
+use netbelt_os::lock::Mutex;
 use std::marker::PhantomData;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::future::poll_immediate;
@@ -343,7 +344,7 @@ impl Outbox {
     }
 
     fn finish(&self, status: Status) {
-        let Some(last) = self.last.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
+        let Some(last) = self.last.lock().take() else { return };
         self.ended.cancel();
         // A service cannot tell the server's stop from the client's last request.
         let is_cut_short = status.code == Code::Ok && self.share.pools.stopping.is_cancelled();

@@ -3,7 +3,7 @@
 //! A copy that was made after the member's latest start looks like a restart. So before a node stores another start of a member, it asks
 //! for the known start.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use netbelt_wire::node_id::NodeId;
 
@@ -21,7 +21,7 @@ pub(crate) fn addrs_to_ask(from: &Endpoint, peer: NodeId, hello: &Hello) -> Vec<
 /// continues if the caller gives up.
 pub(crate) async fn check(from: &Arc<Endpoint>, peer: NodeId, hello: Hello, dialled: Option<String>) {
     let turn = {
-        let mut checks = from.members.copy_checks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut checks = from.members.copy_checks.lock();
         Arc::clone(checks.entry(peer).or_default())
     };
     let (turn, from) = (turn.lock_owned().await, Arc::clone(from));

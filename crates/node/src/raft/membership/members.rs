@@ -1,8 +1,9 @@
 //! Tracks the members of a Raft cluster, their addresses and the links to them.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use hyper::HeaderMap;
@@ -345,12 +346,12 @@ impl Members {
 
     /// Records this node's own address, as it was sent to a peer.
     pub(crate) fn reached_at(&self, addr: String) {
-        *self.advertised_addr.lock().unwrap_or_else(PoisonError::into_inner) = Some(addr);
+        *self.advertised_addr.lock() = Some(addr);
     }
 
     /// Returns the address that this node last advertised to a peer. If there is none, returns `own_addr`, the listening address.
     pub(crate) fn own_addr(&self, own_addr: &str) -> String {
-        let reached = self.advertised_addr.lock().unwrap_or_else(PoisonError::into_inner);
+        let reached = self.advertised_addr.lock();
         reached.clone().unwrap_or_else(|| own_addr.to_owned())
     }
 

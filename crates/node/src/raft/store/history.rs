@@ -1,7 +1,8 @@
 //! The span of the store's history, as `/status` and `/metrics` show it.
 
+use netbelt_os::lock::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use netbelt_protocols::kv::Store;
@@ -59,7 +60,7 @@ pub(crate) struct Ages(Mutex<VecDeque<(u64, Instant)>>);
 
 impl Ages {
     fn samples(&self) -> MutexGuard<'_, VecDeque<(u64, Instant)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn add(&self, version: u64, now: Instant) {

@@ -1,8 +1,9 @@
 //! This node's copy of the queues of the locks that have requests here. It follows the history, so a change wakes only the waiters that it
 //! concerns, and a waiter finds the contender before it without a scan. The copy never decides that a contender holds its lock.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -33,7 +34,7 @@ impl LockQueues {
         let queues = Self { machine: machine.clone(), table: Arc::default(), turns: Semaphore::new(MAX_WOKEN) };
         let table = Arc::clone(&queues.table);
         let follow = move |machine: &StoreNode| {
-            locked(&table).follow(machine.application());
+            table.lock().follow(machine.application());
             None::<()>
         };
         tokio::spawn(async move { machine.until(follow).await });
@@ -42,7 +43,7 @@ impl LockQueues {
 
     /// Keeps a copy of the queue of `name` until the result is dropped.
     pub(crate) fn open<'a>(&'a self, name: &'a [u8]) -> OpenQueue<'a> {
-        locked(&self.table).open(name);
+        self.table.lock().open(name);
         OpenQueue { queues: self, name }
     }
 
@@ -51,7 +52,7 @@ impl LockQueues {
         call: impl FnOnce(&mut Table, &KeyValue) -> T + Send + 'static,
     ) -> Result<T, Stopped> {
         let table = Arc::clone(&self.table);
-        self.machine.inspect(move |machine| call(&mut locked(&table), machine.application())).await
+        self.machine.inspect(move |machine| call(&mut table.lock(), machine.application())).await
     }
 }
 
@@ -80,12 +81,8 @@ impl OpenQueue<'_> {
 
 impl Drop for OpenQueue<'_> {
     fn drop(&mut self) {
-        locked(&self.queues.table).close(self.name);
+        self.queues.table.lock().close(self.name);
     }
-}
-
-fn locked(table: &Mutex<Table>) -> MutexGuard<'_, Table> {
-    table.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Sorts in the order of the queue.

@@ -1,6 +1,6 @@
 //! Counts a node's leaders and the outcomes of its writes, for etcd's metrics.
 
-use std::sync::{Mutex, PoisonError};
+use netbelt_os::lock::Mutex;
 
 use netbelt_wire::node_id::NodeId;
 use prometheus_client::metrics::counter::Counter;
@@ -18,7 +18,7 @@ pub(crate) struct Tally {
 impl Tally {
     /// As in etcd, the first leader counts, and so does the same one after a time without a leader.
     pub(crate) fn on_leader(&self, leader: Option<NodeId>) {
-        let previous = std::mem::replace(&mut *self.leader.lock().unwrap_or_else(PoisonError::into_inner), leader);
+        let previous = std::mem::replace(&mut *self.leader.lock(), leader);
         self.leader_changes.inc_by(u64::from(leader.is_some() && leader != previous));
     }
 

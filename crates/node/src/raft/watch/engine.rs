@@ -1,6 +1,7 @@
 //! Runs the rounds of a hub. A round queues up with the machine's other inputs, so writes go on however much there is to send.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use netbelt_os::lock::Mutex;
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use netbelt_protocols::kv::StoreNode;
@@ -24,7 +25,7 @@ impl<S: Stream> Engine<S> {
 
     /// Only the follower's task may queue a stream through the result, because no round is started.
     pub(crate) fn hub(&self) -> MutexGuard<'_, Hub<S>> {
-        self.hub.lock().unwrap_or_else(PoisonError::into_inner)
+        self.hub.lock()
     }
 
     /// Runs `change`, and starts a round if a stream can be served afterwards.

@@ -8,8 +8,9 @@ mod recovery;
 mod report;
 mod saver;
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 pub use change::ChangeError;
 use cluster_id::ClusterIdTask;

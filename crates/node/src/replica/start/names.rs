@@ -4,8 +4,9 @@
 //! depends on the number of nodes. With votes, the node starts only when all names are known, because a majority requires a fixed
 //! set of nodes. With the other rules, an unreachable peer counts as down, and the node starts without its name.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use hyper::StatusCode;
 
@@ -101,8 +102,7 @@ impl NameDiscovery {
             self.state_past(None);
             return Ok(());
         };
-        let (members, path) =
-            (self.members(), self.dir.lock().unwrap_or_else(PoisonError::into_inner).path().to_owned());
+        let (members, path) = (self.members(), self.dir.lock().path().to_owned());
         let nodes: BTreeSet<_> = members.keys().cloned().collect();
         // A peer that had never answered is stored by its address, and so is this node if its list includes it.
         for addr in self.config.unnamed.iter().filter(|addr| !nodes.contains(*addr)) {
@@ -128,7 +128,7 @@ impl NameDiscovery {
                 return Err(Error::Halted { reason: "the disk has not stored the change of the nodes".to_owned() });
             }
             known.set_directories(&directories)?;
-            set_members(&mut self.dir.lock().unwrap_or_else(PoisonError::into_inner), &members, false, 0)?;
+            set_members(&mut self.dir.lock(), &members, false, 0)?;
             Change::write(&path, &past, true)?;
         }
         Ok(())
@@ -152,7 +152,7 @@ impl NameDiscovery {
     }
 
     fn state_past(&self, past: Option<Past>) {
-        let incarnation = self.dir.lock().unwrap_or_else(PoisonError::into_inner).incarnation();
+        let incarnation = self.dir.lock().incarnation();
         self.roster.state_past(Some(&Statement { incarnation, past, assumes_no_data: self.assumes_no_data }));
     }
 
@@ -188,7 +188,7 @@ impl NameDiscovery {
     /// Deletes the stored IDs of the peers' data directories. A node that runs without votes does not keep these IDs up to date. At
     /// a later start with votes, a stale ID would make this node reject a peer that has replaced its directory.
     fn forget_directories(&self) {
-        let dir = self.dir.lock().unwrap_or_else(PoisonError::into_inner);
+        let dir = self.dir.lock();
         Change::remove(dir.path());
         if let Err(error) = KnownPeers::forget(dir.path()) {
             tracing::warn!(
@@ -282,7 +282,7 @@ impl NameDiscovery {
             return Ok(());
         }
         let (members, names) = (self.members(), self.roster.peers().keys().map(ToString::to_string).collect());
-        let mut dir = self.dir.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut dir = self.dir.lock();
         let has_votes = self.config.machine.rule == Rule::Vote;
         match set_members(&mut dir, &members, false, 0) {
             Err(error) if !has_votes => tracing::warn!("{error}"), // only votes depend on the stored members

@@ -1,8 +1,9 @@
 //! Passes the events of a node to its caller, and to the subscribers of its event stream.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use netbelt_client::documents::stamped;
 use serde_json::Value;
@@ -77,7 +78,7 @@ impl Reporter {
     }
 
     fn update_warning(&self, event: &Event) {
-        let mut seen = self.warning_state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.warning_state.lock();
         match event {
             Event::RoleChanged { role, .. } => seen.is_leader = *role == RoleName::Leader,
             Event::PeerUp { peer } => drop(seen.alive.insert(*peer)),

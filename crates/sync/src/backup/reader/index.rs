@@ -1,11 +1,11 @@
 //! Finds the contents and chunks that are not at their likely places. Each table is built at its first use.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use crate::backup::catalog::{Body, Entry, Head, Packs, Trees};
-use crate::backup::tasks::lock;
 use crate::folder::store::{CHUNKS, FILES, content_in, directories, item_path};
 use crate::folder::{BackupDisk, Manifest, Store, WHOLE, hash};
 use crate::merge::{ChunkId, ContentId, RelPath};
@@ -30,13 +30,13 @@ impl Locator {
         mut attempt: impl FnMut(&Index) -> Option<T>,
     ) -> io::Result<Option<T>> {
         for _ in 0..MAX_HEADS {
-            let index = Arc::clone(&lock(&self.index));
+            let index = Arc::clone(&self.index.lock());
             if let Some(found) = attempt(&index) {
                 return Ok(Some(found));
             }
             match Head::read(disk) {
                 Ok(Some(head)) if head.serial != index.head.serial => {
-                    let mut current = lock(&self.index);
+                    let mut current = self.index.lock();
                     if current.head.serial != head.serial {
                         *current = Arc::new(Index::new(head));
                     }

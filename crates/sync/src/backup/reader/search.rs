@@ -1,13 +1,12 @@
 //! Reads one content, from any of the places that can have it or its chunks.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
-use std::sync::Mutex;
 
 use super::index::{Index, Locator, arriving_path, stored_manifest, stored_path};
 use crate::backup::catalog::{Packs, Root, Trees};
-use crate::backup::tasks::lock;
 use crate::folder::store::{CHUNKS, item_path};
 use crate::folder::{BackupDisk, Manifest, WHOLE, content_of, hash, is_absent};
 use crate::merge::{ChunkId, ContentId, RelPath};
@@ -84,13 +83,13 @@ impl<'a, D: BackupDisk> Search<'a, D> {
         }
         let Some(manifest) = self.manifest()? else { return self.give_up() };
         for (chunk, range) in manifest.ranges() {
-            if lock(intact).contains(&chunk) {
+            if intact.lock().contains(&chunk) {
                 continue;
             }
             if !self.load_chunk(chunk, range)? {
                 return self.give_up();
             }
-            lock(intact).insert(chunk);
+            intact.lock().insert(chunk);
         }
         Ok(true)
     }

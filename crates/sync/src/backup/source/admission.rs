@@ -1,14 +1,14 @@
 //! Decides which names a walk admits, and keeps a record of the others.
 
+use netbelt_os::lock::{Mutex, RwLock};
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::RwLockReadGuard;
 
 use netbelt_os::folder::Status;
 
-use crate::backup::tasks::lock;
 use crate::backup::{Omissions, OmittedCopies};
 use crate::folder::{BackupDisk, IgnoreRules, Level, Reason, is_absent};
 use crate::merge::{PRIVATE, RelPath};
@@ -51,7 +51,7 @@ impl<'a> Admission<'a> {
         let own = admission.read_level(disk, &local, &[]).map_err(io::Error::other)?;
         // Before the first run, a dry run has no cache, and so no file with the default rules.
         if own.digest.is_none() {
-            admission.rules.write().unwrap_or_else(PoisonError::into_inner).set_defaults(pinned);
+            admission.rules.write().set_defaults(pinned);
         }
         admission.apply(&local, own);
         Ok(admission)
@@ -89,14 +89,14 @@ impl<'a> Admission<'a> {
 
     pub(super) fn apply(&self, directory: &RelPath, own: OwnRules) {
         if let Some(digest) = own.digest {
-            self.rules.write().unwrap_or_else(PoisonError::into_inner).set_level(directory, own.level);
-            let hash = &mut lock(&self.omitted).omissions.hash_of_rules;
+            self.rules.write().set_level(directory, own.level);
+            let hash = &mut self.omitted.lock().omissions.hash_of_rules;
             *hash = hash.wrapping_add(digest as u32);
         }
     }
 
     fn rules(&self) -> RwLockReadGuard<'_, IgnoreRules> {
-        self.rules.read().unwrap_or_else(PoisonError::into_inner)
+        self.rules.read()
     }
 
     pub(super) fn ignores(&self, path: &RelPath, is_directory: bool) -> bool {
@@ -114,14 +114,14 @@ impl<'a> Admission<'a> {
             }
             let of_backup = self.of_backup.as_ref().and_then(|rules| rules.reason(path, is_directory));
             if let Some(reason) = of_backup {
-                lock(&self.omitted).omissions.add(path, reason.rule, RULES_OF_BACKUP);
+                self.omitted.lock().omissions.add(path, reason.rule, RULES_OF_BACKUP);
             }
             of_backup.is_none()
         }
     }
 
     fn note(&self, path: &RelPath, Reason { rule, file, is_lasting_copy }: Reason<'_>) {
-        let mut omitted = lock(&self.omitted);
+        let mut omitted = self.omitted.lock();
         if is_lasting_copy {
             omitted.copies.add(path, rule);
         }
@@ -142,16 +142,16 @@ impl<'a> Admission<'a> {
         let is_foreign = own.join("folder.json").metadata().is_err_and(|error| is_absent(&error));
         // Only a backup has limits, in any format.
         if is_foreign || own.join("limits.json").exists() {
-            lock(&self.omitted).omissions.add(&path, ".sync", OWN_RULES);
+            self.omitted.lock().omissions.add(&path, ".sync", OWN_RULES);
         }
     }
 
     pub(super) fn note_target(&self, path: &RelPath) {
-        lock(&self.omitted).omissions.add(path, Omissions::OWN_TARGET, OWN_RULES);
+        self.omitted.lock().omissions.add(path, Omissions::OWN_TARGET, OWN_RULES);
     }
 
     pub(super) fn take_omitted(&self) -> Omitted {
-        let mut omitted = std::mem::take(&mut *lock(&self.omitted));
+        let mut omitted = std::mem::take(&mut *self.omitted.lock());
         omitted.omissions.by_rule.sort_by(|a, b| a.first_path().cmp(&b.first_path()));
         omitted
     }

@@ -1,9 +1,10 @@
 //! Sends the changes of one plan on all lanes, except for the deletions.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use rustix::fs::FileType;
 
@@ -17,7 +18,7 @@ use super::view::{Place, View};
 use crate::backup::catalog::encoding::Input;
 use crate::backup::catalog::{Body, Entry, Special, pair_up};
 use crate::backup::destination::{Destination, Lane, Refusal};
-use crate::backup::tasks::{self, lock};
+use crate::backup::tasks::{self};
 use crate::folder::attributes::{Attributes, Id};
 use crate::folder::{BackupDisk, is_absent, is_in_repository};
 use crate::merge::{ContentId, RelPath, WallTime};
@@ -117,11 +118,11 @@ impl<'a, D: BackupDisk> Round<'a, D> {
         self.on_lanes(disk, destination, firsts, sent, |disk, worker, FirstName { path, item, old }, _| {
             let mut item = item.clone();
             if let Some(version) = self.store(disk, worker, path, &mut item, old.as_ref())? {
-                lock(&linked).insert(version.stamp.identity, version);
+                linked.lock().insert(version.stamp.identity, version);
             }
             Ok(())
         })?;
-        let linked = std::mem::take(&mut *lock(&linked));
+        let linked = std::mem::take(&mut *linked.lock());
 
         let mut tasks: Vec<_> = self.plan.work.iter().rev().map(Task::Directory).collect();
         tasks.extend(self.plan.directories.chunks(SLICE_FILES).rev().map(Task::Directories));
@@ -206,7 +207,7 @@ impl<'a, D: BackupDisk> Round<'a, D> {
     fn send_slice(&self, disk: &D, worker: &mut Worker<'_>, slice: Slice<'_>, linked: &Linked) -> io::Result<()> {
         let Slice { directory, changed } = slice;
         for (position, old) in changed {
-            let mut item = lock(&directory.items)[position].clone();
+            let mut item = directory.items.lock()[position].clone();
             let path = join(directory.path, &item.name)?;
             let first = self.plan.linked.get(&item.stamp.identity);
             match linked.get(&item.stamp.identity).zip(first) {
@@ -228,10 +229,10 @@ impl<'a, D: BackupDisk> Round<'a, D> {
                 None if first.is_some_and(|first| first.path == path) => {}
                 Some(_) | None => drop(self.store(disk, worker, &path, &mut item, old.as_ref())?),
             }
-            lock(&directory.items)[position] = item;
+            directory.items.lock()[position] = item;
         }
         if let Some(Loaded { path, items }) = Arc::into_inner(directory) {
-            let items = items.into_inner().unwrap_or_else(PoisonError::into_inner);
+            let items = items.into_inner();
             let node = &self.view.nodes[path];
             worker.sent.directories.push(Finished {
                 path: path.clone(),

@@ -2,16 +2,16 @@
 //!
 //! Each directory in `.sync/new` is also one of the next tree, so that a new directory can be renamed into place whole.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use super::changes::Changes;
 use super::dirty::Dirty;
 use super::layout::{NEW, PRIVATE_MODE, TEMPORARY, child, empty, look, parent, staged};
 use super::manifests;
 use crate::backup::catalog::Entry;
-use crate::backup::tasks::lock;
 use crate::folder::{BackupDisk, Manifest, WHOLE};
 use crate::merge::{RelPath, WallTime};
 
@@ -68,16 +68,16 @@ impl Batch {
     }
 
     pub(super) fn into_pending(self) -> Pending {
-        self.pending.into_inner().unwrap_or_else(PoisonError::into_inner)
+        self.pending.into_inner()
     }
 
     pub(super) fn retouched(&self) -> MutexGuard<'_, BTreeSet<u64>> {
-        lock(&self.retouched)
+        self.retouched.lock()
     }
 
     /// Counts one change, which has written or is about to write `bytes`. Returns true if the batch should end.
     pub(super) fn count(&self, now: WallTime, bytes: u64) -> bool {
-        let mut pending = lock(&self.pending);
+        let mut pending = self.pending.lock();
         pending.entries += 1;
         pending.bytes = pending.bytes.saturating_add(bytes).saturating_add(BLOCK_BYTES);
         let age = now.0.abs_diff(pending.begun.get_or_insert(now).0);
@@ -89,7 +89,7 @@ impl Batch {
 
     /// Creates `path` and its parents in `.sync/new`.
     pub(super) fn make_directory(&self, disk: &impl BackupDisk, path: &RelPath) -> io::Result<()> {
-        let mut directories = lock(&self.directories);
+        let mut directories = self.directories.lock();
         let all = std::iter::once(path.clone()).chain(path.ancestors());
         let missing: Vec<_> = all.take_while(|at| !at.is_root() && !directories.contains(at)).collect();
         for directory in missing.into_iter().rev() {
@@ -103,7 +103,7 @@ impl Batch {
                 }
                 return Err(explained(error));
             }
-            let mut pending = lock(&self.pending);
+            let mut pending = self.pending.lock();
             pending.changes.need_directory(&directory);
             pending.dirty.add(&staged);
             drop(pending);
@@ -117,13 +117,13 @@ impl Batch {
         if self.keeps_names {
             return Ok(());
         }
-        let _one_probe_at_a_time = lock(&self.directories);
+        let _one_probe_at_a_time = self.directories.lock();
         check_name(disk, path)
     }
 
     /// Adds an entry. `staged` is its place in `.sync/new`, if it has one.
     pub(super) fn put(&self, path: &RelPath, entry: &Entry, staged: Option<&RelPath>) {
-        let mut pending = lock(&self.pending);
+        let mut pending = self.pending.lock();
         pending.changes.put(path, entry);
         if let Some(staged) = staged {
             pending.dirty.add(staged);
@@ -131,15 +131,15 @@ impl Batch {
     }
 
     pub(super) fn delete(&self, path: &RelPath) {
-        lock(&self.pending).changes.delete(path);
+        self.pending.lock().changes.delete(path);
     }
 
     pub(super) fn put_manifest(&self, disk: &impl BackupDisk, manifest: &Manifest) -> io::Result<()> {
         if manifest.size() > WHOLE {
-            let writing = lock(&self.writing_manifest);
+            let writing = self.writing_manifest.lock();
             let path = manifests::put(disk, manifest)?;
             drop(writing);
-            lock(&self.pending).dirty.add(&path);
+            self.pending.lock().dirty.add(&path);
         }
         Ok(())
     }

@@ -1,8 +1,8 @@
 //! The first tree of a backup: the files of a plain copy that is adopted or converted, or none.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Mutex;
 
 use netbelt_os::folder::Status;
 use rustix::fs::FileType;
@@ -17,7 +17,7 @@ use super::rules::Rules;
 use crate::backup::catalog::{
     Body, DIRECTORIES, Ending, Entry, Head, Packs, Records, Report, Root, Trees, empty_listing,
 };
-use crate::backup::tasks::{self, lock};
+use crate::backup::tasks::{self};
 use crate::folder::store::{MANIFESTS, item_path};
 use crate::folder::{BackupDisk, Manifest, Store, WHOLE, hash, is_absent};
 use crate::merge::{ContentId, RelPath, WallTime};
@@ -67,7 +67,7 @@ impl FirstTree {
             walk.directory(disk, rules, &path, below)
                 .map_err(|error| io::Error::new(error.kind(), format!("{path}: {error}")))
         })?;
-        let Found { changes, manifests, .. } = std::mem::take(&mut *lock(&walk.found));
+        let Found { changes, manifests, .. } = std::mem::take(&mut *walk.found.lock());
         let mut packs = Packs::default();
         let root = changes.apply(disk, &mut packs, Root::empty())?;
         Ok(Self { packs, root, manifests })
@@ -182,7 +182,7 @@ impl Walk<'_> {
             };
             let mtime = WallTime(status.mtime);
             let entry = Entry { name, mode: status.mode & 0o777, mtime, attributes: None, link: None, body };
-            lock(&self.found).changes.put(&path, &entry);
+            self.found.lock().changes.put(&path, &entry);
             if is_directory {
                 below.push(path);
             }
@@ -206,7 +206,7 @@ impl Walk<'_> {
             (FileType::RegularFile, None) => {
                 let manifest = hash(disk, path, size)?;
                 let content = manifest.content();
-                let mut found = lock(&self.found);
+                let mut found = self.found.lock();
                 if size > WHOLE && found.chunks < MAX_WAITING_CHUNKS {
                     found.chunks += manifest.chunks.len();
                     found.manifests.insert(content, manifest);

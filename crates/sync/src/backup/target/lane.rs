@@ -9,7 +9,6 @@ use super::upload::{MAX_BUFFERED_BYTES, Upload};
 use crate::backup::catalog::encoding::invalid;
 use crate::backup::catalog::{Body, Entry};
 use crate::backup::destination::{Lane, Refusal};
-use crate::backup::tasks::lock;
 use crate::folder::{BackupDisk, Manifest, Store, WHOLE, content_of, is_full, reserve};
 use crate::merge::{ChunkId, RelPath};
 
@@ -83,7 +82,7 @@ impl<'a, D: BackupDisk> TargetLane<'a, D> {
             Fault::Disk(error) => (error.to_string(), false),
             Fault::NeedsWholeFile => ("the backup's earlier copy is missing or damaged".to_owned(), true),
         };
-        lock(&self.shared.notes).refusals.push(Refusal { path: path.clone(), why, needs_whole_file });
+        self.shared.notes.lock().refusals.push(Refusal { path: path.clone(), why, needs_whole_file });
     }
 
     fn open(&mut self, path: &RelPath, size: u64, verifies: bool, mut known: Reusable<D>) -> Outcome<Upload<'a, D>> {

@@ -33,8 +33,8 @@ mod tests;
 mod transition;
 mod upload;
 
+use netbelt_os::lock::Mutex;
 use std::io;
-use std::sync::Mutex;
 
 pub(crate) use batch::NAME_CLASH;
 use books::Books;
@@ -49,7 +49,6 @@ use survey::{Finding, Findings};
 use super::catalog::{Ending, Entry, Report};
 use super::destination::{Destination, Lane, Move, Refusal, Survey};
 use super::expiry::Retention;
-use super::tasks::lock;
 use crate::folder::{BackupDisk, reserve};
 use crate::merge::{ListingId, RelPath};
 
@@ -96,7 +95,7 @@ impl<D: BackupDisk> Destination for Target<D> {
         let lost = findings.iter().filter(|(_, finding)| matches!(finding, Finding::Lost(_)));
         let lost = lost.map(|(path, _)| path.clone()).collect();
         let foreign = strays::strays(disk, &findings, &self.rules)?;
-        *lock(&self.findings) = Some(findings);
+        *self.findings.lock() = Some(findings);
         Ok(Survey { lost, foreign, partial: partial::paths(disk)?, rules })
     }
 
@@ -119,10 +118,10 @@ impl<D: BackupDisk> Destination for Target<D> {
         if state.books.head.next.is_some() || state.batch().is_ok() {
             return Err(io::Error::other("the previous run has not ended"));
         }
-        let findings = lock(&self.findings).take();
+        let findings = self.findings.lock().take();
         let findings = findings.map_or_else(|| survey::survey(disk, &state.books), Ok)?;
-        state.blocked = repair::repair(disk, &mut state.books, findings, &self.rules, &mut lock(&self.shared.notes))?;
-        lock(&self.unrepaired).clone_from(&lock(&self.shared.notes).refusals);
+        state.blocked = repair::repair(disk, &mut state.books, findings, &self.rules, &mut self.shared.notes.lock())?;
+        self.unrepaired.lock().clone_from(&self.shared.notes.lock().refusals);
         state.hopeless_bytes = None;
         state.books.head.running = Some(start.clone());
         state.books.write_head(disk)?;
@@ -167,7 +166,7 @@ impl<D: BackupDisk> Destination for Target<D> {
             .shared
             .between_batches(&mut self.shared.write(), |_, _, notes| Ok(std::mem::take(&mut notes.refusals)))?;
         // The source retries after its deletions, and takes a refusal that is not repeated for a success.
-        let unrepaired = lock(&self.unrepaired);
+        let unrepaired = self.unrepaired.lock();
         if !refusals.starts_with(&unrepaired) {
             refusals.extend_from_slice(&unrepaired);
         }
@@ -177,7 +176,7 @@ impl<D: BackupDisk> Destination for Target<D> {
     fn finish(&self, report: &Report) -> io::Result<Vec<String>> {
         let disk = &self.shared.disk.for_thread();
         let mut state = self.shared.write();
-        let mut notes = std::mem::take(&mut *lock(&self.shared.notes));
+        let mut notes = std::mem::take(&mut *self.shared.notes.lock());
         state.close_batch(disk, &mut notes)?;
         layout::empty(disk, &RelPath::private(PARTIAL))?;
         let hopeless_bytes = state.hopeless_bytes;

@@ -1,15 +1,15 @@
 //! The state that the lanes of a run share. They fill a batch under the read lock, and one of them ends it under the write lock.
 
+use netbelt_os::lock::{Mutex, RwLock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{RwLockReadGuard, RwLockWriteGuard};
 
 use super::batch::{Batch, Pending};
 use super::books::{Books, Notes};
 use super::installation::install;
 use super::layout::with_reserve;
 use crate::backup::expiry::Retention;
-use crate::backup::tasks::lock;
 use crate::folder::{BackupDisk, reserve};
 use crate::merge::RelPath;
 
@@ -86,11 +86,11 @@ impl<D: BackupDisk> Shared<D> {
     }
 
     pub(super) fn read(&self) -> RwLockReadGuard<'_, State> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
+        self.state.read()
     }
 
     pub(super) fn write(&self) -> RwLockWriteGuard<'_, State> {
-        self.state.write().unwrap_or_else(PoisonError::into_inner)
+        self.state.write()
     }
 
     /// Ends the batch, runs `work`, and opens the next batch.
@@ -100,7 +100,7 @@ impl<D: BackupDisk> Shared<D> {
         work: impl FnOnce(&D, &mut State, &mut Notes) -> io::Result<T>,
     ) -> io::Result<T> {
         let disk = self.disk.for_thread();
-        let mut notes = lock(&self.notes);
+        let mut notes = self.notes.lock();
         state.close_batch(&disk, &mut notes)?;
         let result = work(&disk, state, &mut notes)?;
         state.open_batch(&disk)?;

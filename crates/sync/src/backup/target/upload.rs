@@ -1,9 +1,9 @@
 //! One arriving file. It enters the batch only when it is complete, so a batch can end while it arrives.
 
+use netbelt_os::lock::Mutex;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::Mutex;
 
 use super::batch::explained;
 use super::layout::{is_unsupported, mode_of};
@@ -11,7 +11,6 @@ use super::partial::{self, Partial, write_sparsely};
 use super::reusable::Reusable;
 use super::stage::{Fault, Stage};
 use crate::backup::catalog::{Body, Entry};
-use crate::backup::tasks::lock;
 use crate::folder::{BackupDisk, FileSystem, Hasher, Manifest, WHOLE};
 use crate::merge::RelPath;
 
@@ -46,7 +45,7 @@ struct Claim<'a> {
 
 impl Drop for Claim<'_> {
     fn drop(&mut self) {
-        lock(self.uploading).remove(&self.path);
+        self.uploading.lock().remove(&self.path);
     }
 }
 
@@ -64,7 +63,7 @@ impl<'a, D: BackupDisk> Upload<'a, D> {
             Sink::Memory { bytes: Vec::with_capacity(size as usize), has_holes: false }
         } else if size > MAX_FILE_BYTES {
             return Err(io::ErrorKind::FileTooLarge.into());
-        } else if lock(uploading).insert(path.clone()) {
+        } else if uploading.lock().insert(path.clone()) {
             let claim = Claim { uploading, path: path.clone() };
             Sink::File { partial: Partial::open(disk, path, known.offered_of(path))?, _claim: claim }
         } else {

@@ -2,8 +2,9 @@
 //!
 //! Such a flush also forces the data of all other programs to the disk, so a first scan must not repeat it for each batch of old files.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use crate::engine::clock::{Clock, TIMESTAMP_GRANULARITY};
@@ -45,7 +46,7 @@ impl Coverage {
     }
 
     fn flushes(&self) -> MutexGuard<'_, BTreeMap<u64, Clock>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

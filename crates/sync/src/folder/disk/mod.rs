@@ -14,6 +14,7 @@ mod trail;
 mod volume;
 mod writers;
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs::File;
@@ -23,7 +24,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, MutexGuard, OnceLock};
 
 use netbelt_base::helpers::unix_time;
 use netbelt_os::folder::{self as os, Owner, Status, search_flags};
@@ -213,7 +214,7 @@ impl Disk {
     }
 
     fn lock_cache(&self) -> MutexGuard<'_, BTreeMap<RelPath, Arc<OwnedFd>>> {
-        self.directory_cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.directory_cache.lock()
     }
 
     fn rename(&self, from: &RelPath, to: &RelPath, flags: RenameFlags) -> io::Result<()> {

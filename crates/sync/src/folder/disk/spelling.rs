@@ -4,9 +4,10 @@
 //! one file under two names. A rename from `README` to `readme` would then delete both. Therefore [`FileSystem::find`] and
 //! [`FileSystem::list`] compare each name with the directory listing.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{MutexGuard, OnceLock};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -54,7 +55,7 @@ pub(super) struct Spelling {
 
 impl Spelling {
     fn names(&self) -> MutexGuard<'_, Names> {
-        self.names.lock().unwrap_or_else(PoisonError::into_inner)
+        self.names.lock()
     }
 
     /// Drops the listings of the directories that users may have changed.

@@ -2,8 +2,9 @@
 //!
 //! Users can move a directory or replace it with a link, so each name is still looked up each time. That is cheaper than opening it.
 
+use netbelt_os::lock::Mutex;
 use std::os::fd::OwnedFd;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use netbelt_os::folder::{search_flags, status, status_at};
 use rustix::fs::{Mode, OFlags, openat};
@@ -27,7 +28,7 @@ struct Step {
 impl Trail {
     /// Opens the directory `name` in `parent`, which is `depth` levels below the root.
     pub(super) fn open(&self, parent: &OwnedFd, depth: usize, name: &[u8]) -> Result<Arc<OwnedFd>, Errno> {
-        let mut steps = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut steps = self.0.lock();
         if let Some(step) = steps.get_mut(depth).filter(|step| *step.name == *name)
             && let Ok(now) = status_at(parent, name)
             && (now.device, now.inode) == (step.device, step.inode)

@@ -1,10 +1,11 @@
 //! A run in a real directory: its lock, its settings and its conversion, around the [`Target`].
 
+use netbelt_os::lock::Mutex;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, OnceLock};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use netbelt_base::file_lock::LockedFile;
@@ -20,7 +21,6 @@ use crate::backup::catalog::{Ending, Entry, Report, Root, empty_listing};
 use crate::backup::destination::{Destination, Lane, Move, Refusal, Survey};
 use crate::backup::expiry::{Periods, Retention};
 use crate::backup::target::{self, FirstTree, Known, Target, Terms};
-use crate::backup::tasks::lock;
 use crate::folder::{Disk, is_absent};
 use crate::merge::{DeviceId, ListingId, RelPath};
 use crate::peer::add_rules::pin;
@@ -113,7 +113,7 @@ impl Receiver {
 
     fn open_prepared(&self) -> Result<(), Error> {
         let home = Home::open(&self.arrival.root)?;
-        let mut progress = lock(&self.progress);
+        let mut progress = self.progress.lock();
         if !self.order.is_dry {
             progress.lock = Some(self.wait_for_lock(&home)?);
         }
@@ -181,7 +181,7 @@ impl Receiver {
 
     /// Passes the files of a directory without a catalog to `work`. Reads them at the first call.
     fn with_first_tree<T>(&self, disk: &Disk, work: impl FnOnce(&mut FirstTree) -> io::Result<T>) -> io::Result<T> {
-        let mut slot = lock(&self.first_tree);
+        let mut slot = self.first_tree.lock();
         let tree = match (&mut *slot, self.home.get()) {
             (Some(tree), _) => tree,
             (empty, Some(home)) => {
@@ -251,7 +251,7 @@ impl Receiver {
     }
 
     fn convert(&self, home: &Home, disk: &Disk) -> Result<(), Error> {
-        let mut tree = match lock(&self.first_tree).take() {
+        let mut tree = match self.first_tree.lock().take() {
             Some(tree) => tree,
             None => FirstTree::read(disk, &self.order.rules, &|_, _| Known::Unknown).map_err(home.read_error())?,
         };
@@ -262,7 +262,7 @@ impl Receiver {
     /// Fails outside a run.
     fn running(&self) -> io::Result<(&Home, &Target<Disk>)> {
         match (self.home.get(), self.target.get()) {
-            (Some(home), Some(target)) if lock(&self.progress).is_running => Ok((home, target)),
+            (Some(home), Some(target)) if self.progress.lock().is_running => Ok((home, target)),
             _ => Err(io::Error::other("the run has not begun")),
         }
     }
@@ -270,7 +270,7 @@ impl Receiver {
     /// Fails if the path no longer leads to the directory that has received the run.
     fn check_place(&self, home: &Home) -> io::Result<()> {
         let identity = |found: fs::Metadata| (found.dev(), found.ino());
-        let locked = lock(&self.progress).lock.as_ref().map(|lock| lock.metadata()).transpose()?;
+        let locked = self.progress.lock().lock.as_ref().map(|lock| lock.metadata()).transpose()?;
         let is_displaced = match fs::metadata(home.file("lock")) {
             Ok(found) => Some(identity(found)) != locked.map(identity),
             Err(error) => is_absent(&error),
@@ -284,7 +284,7 @@ impl Receiver {
     /// Names the omitted paths that no earlier run has named. Call this before the run is recorded.
     fn warnings_of_omissions(&self, home: &Home, report: &Report) -> Result<Vec<String>, Error> {
         let Some(omissions) = &report.omissions else { return Ok(Vec::new()) };
-        let known = lock(&self.progress).known_omissions.replace(omissions.clone());
+        let known = self.progress.lock().known_omissions.replace(omissions.clone());
         if omissions.by_rule.is_empty() || known.as_ref() == Some(omissions) {
             return Ok(Vec::new());
         }
@@ -327,7 +327,7 @@ impl Destination for Receiver {
     }
 
     fn begin(&self, start: &Report) -> io::Result<()> {
-        let mut progress = lock(&self.progress);
+        let mut progress = self.progress.lock();
         if self.order.is_dry || progress.is_running {
             return Err(io::Error::other("a run cannot begin now"));
         }
@@ -371,7 +371,7 @@ impl Destination for Receiver {
         warnings.extend(target.finish(report)?);
         // After a success, the source would not repeat the paths to forget.
         forgotten.map_err(|error| io::Error::other(format!("the run is recorded, but forget has failed: {error}")))?;
-        let mut progress = lock(&self.progress);
+        let mut progress = self.progress.lock();
         if !(report.is_continuous && progress.follows_continuous) {
             warnings.extend(limits::warning_of_defaults(home));
         }

@@ -1,13 +1,13 @@
 //! What happens between two disk calls of a run: time passes, the user works, and faults strike.
 
-use std::sync::{Arc, Mutex};
+use netbelt_os::lock::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::io::Errno;
 
 use super::dice::Dice;
 use super::user::User;
-use crate::backup::tasks::lock;
 use crate::folder::BackupDisk;
 use crate::merge::RelPath;
 use crate::sim::disk::SimDisk;
@@ -86,12 +86,12 @@ impl Events {
         let hooks = Hooks([source, target]);
         for (disk, side) in [(source, Side::Source), (target, Side::Target)] {
             let events = Arc::clone(&events);
-            disk.set_hook(move || lock(&events).before_call(side));
+            disk.set_hook(move || events.lock().before_call(side));
         }
         let result = work();
         drop(hooks);
         let events = Arc::into_inner(events).expect("the hooks are removed");
-        (result, events.into_inner().expect("no hook has panicked"))
+        (result, events.into_inner())
     }
 
     fn before_call(&mut self, side: Side) -> Result<(), Errno> {
@@ -107,7 +107,7 @@ impl Events {
         *calls += 1;
         if side == Side::Source {
             for _ in self.schedule.actions.iter().filter(|due| **due == call) {
-                lock(&self.user).work();
+                self.user.lock().work();
                 self.actions += 1;
             }
         }

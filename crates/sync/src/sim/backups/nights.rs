@@ -1,7 +1,8 @@
 //! The sequence of runs and faults of one seed.
 
+use netbelt_os::lock::Mutex;
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rand_chacha::rand_core::Rng;
@@ -18,7 +19,6 @@ use crate::backup::expiry::{Periods, Retention};
 use crate::backup::reader::Reader;
 use crate::backup::source::{Options, Outcome, back_up};
 use crate::backup::target::{FirstTree, Known, Target, Terms, recover};
-use crate::backup::tasks::lock;
 use crate::engine::Keep;
 use crate::folder::{BackupDisk, FileSystem};
 use crate::merge::{RelPath, WallTime};
@@ -119,13 +119,13 @@ impl Nights {
     }
 
     fn tell(&mut self, event: String) {
-        self.story.extend(lock(&self.user).actions.drain(..).map(|action| format!("  the user {action}")));
+        self.story.extend(self.user.lock().actions.drain(..).map(|action| format!("  the user {action}")));
         self.story.push(event);
     }
 
     pub(super) fn run_and_check(&mut self) -> Result<Figures, String> {
         for _ in 0..4 + self.dice.below(8) {
-            lock(&self.user).create_file();
+            self.user.lock().create_file();
         }
         if self.dice.one_in(4) {
             self.copy_by_hand();
@@ -135,7 +135,7 @@ impl Nights {
             let schedule = self.draw_schedule();
             self.night(schedule).map_err(|what| format!("{what}, in night {night}"))?;
         }
-        lock(&self.user).end_collisions();
+        self.user.lock().end_collisions();
         self.pass(DAY);
         self.night(Schedule::default()).map_err(|what| format!("{what}, in the quiet night"))?;
         let records = self.reader()?.records;
@@ -172,9 +172,9 @@ impl Nights {
         let time = self.dice.one_of([Duration::ZERO, Duration::from_secs(10), DAY, 2 * DAY]);
         self.pass(time);
         for _ in 0..self.dice.below(10) {
-            lock(&self.user).work();
+            self.user.lock().work();
         }
-        lock(&self.user).update_database();
+        self.user.lock().update_database();
         if self.dice.one_in(10) {
             self.tell("the cache is lost".to_owned());
             let disk = self.source.editor();
@@ -182,7 +182,7 @@ impl Nights {
                 remove_all(&disk, &RelPath::private(&String::from_utf8_lossy(&name))).expect(NO_FAULT);
             }
             disk.settle();
-            lock(&self.user).journal.set_stored(Snapshot::new());
+            self.user.lock().journal.set_stored(Snapshot::new());
         }
         if self.is_established && self.dice.one_in(8) {
             self.pass(Duration::from_secs(5));
@@ -282,7 +282,7 @@ impl Nights {
     fn night(&mut self, schedule: Schedule) -> Result<(), String> {
         self.tell(format!("a run begins: {schedule:?}"));
         {
-            let user = &mut *lock(&self.user);
+            let user = &mut *self.user.lock();
             user.journal.begin_run(&user.files);
         }
         let previous = self.archive.last().map(|(number, _)| number);
@@ -318,7 +318,7 @@ impl Nights {
         let reader = self.check_backup(previous)?;
         self.figures.cut_batches += u64::from(reader.head.next.is_some());
         if !had_harm {
-            lock(&self.user).journal.check_kept(&old_head, &self.head)?;
+            self.user.lock().journal.check_kept(&old_head, &self.head)?;
         }
         if let (Some(stale), Some(number)) = (&stale_reader, previous)
             && self.expirable != Expirable::All
@@ -329,9 +329,9 @@ impl Nights {
             return Err("durability: a run has ended without a record".to_owned());
         }
         let is_success = result.as_ref().is_ok_and(|outcome| outcome.report.as_ref().is_some_and(|it| it.is_complete));
-        let can_store_all = !self.folds_case || lock(&self.user).collision().is_none();
+        let can_store_all = !self.folds_case || self.user.lock().collision().is_none();
         if is_faultless && can_store_all && result.as_ref().is_ok_and(|outcome| self.remove_doubtful(outcome)) {
-            lock(&self.user).journal.set_stored(Snapshot::new());
+            self.user.lock().journal.set_stored(Snapshot::new());
             return Ok(());
         }
         if is_faultless && (result.is_err() || (!is_success && events.actions == 0 && can_store_all)) {
@@ -343,7 +343,7 @@ impl Nights {
         }
         let stored =
             if is_success && is_faultless && events.actions == 0 { user_files(&self.source) } else { Snapshot::new() };
-        lock(&self.user).journal.set_stored(stored);
+        self.user.lock().journal.set_stored(stored);
         if result.is_err() && self.dice.one_in(2) {
             self.recover(previous)?;
         }
@@ -352,7 +352,7 @@ impl Nights {
 
     /// Returns true if a run has skipped only a directory whose disk may be unmounted. The user removes it, as the message advises.
     fn remove_doubtful(&self, outcome: &Outcome) -> bool {
-        let mut user = lock(&self.user);
+        let mut user = self.user.lock();
         let is_directory = |path| user.files.get(path).is_some_and(|item| item.data == Data::Directory);
         let [(path, _)] = &outcome.skipped[..] else { return false };
         if !self.had_unreadable_path || path.is_root() || !is_directory(path) {
@@ -386,13 +386,13 @@ impl Nights {
         let reader = self.reader()?;
         self.head = self.archive.check(&reader)?;
         self.archive.check_expiry(&reader, self.expirable, previous)?;
-        lock(&self.user).journal.check_integrity(&self.head)?;
+        self.user.lock().journal.check_integrity(&self.head)?;
         Ok(reader)
     }
 
     fn check_success(&mut self, is_quiet: bool) -> Result<(), String> {
         let (_, run) = self.archive.last().expect("the run has a record");
-        let user = lock(&self.user);
+        let user = self.user.lock();
         user.journal.check_success(run)?;
         if !is_quiet {
             return Ok(());

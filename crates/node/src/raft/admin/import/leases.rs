@@ -3,9 +3,10 @@
 //! A copy is renewed until etcd has ended its lease, and then runs out or is revoked at the switch. The deletions of its keys
 //! arrive earlier, through the watch. At the end, each copy gets the time that remains in etcd.
 
+use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -42,11 +43,11 @@ impl<'a> Leases<'a> {
     }
 
     fn copies(&self) -> MutexGuard<'_, BTreeMap<i64, (Duration, Instant)>> {
-        self.copies.lock().unwrap_or_else(PoisonError::into_inner)
+        self.copies.lock()
     }
 
     fn ended(&self) -> MutexGuard<'_, BTreeMap<i64, Instant>> {
-        self.ended.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ended.lock()
     }
 
     /// Returns the leases of etcd with the times that their copies must get.

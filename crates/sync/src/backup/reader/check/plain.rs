@@ -1,8 +1,8 @@
 //! Compares the plain copy with the head's listings, on several threads.
 
+use netbelt_os::lock::Mutex;
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::Mutex;
 
 use rustix::fs::FileType;
 
@@ -10,7 +10,7 @@ use super::findings::{Difference, Done};
 use crate::backup::catalog::{Body, DIRECTORIES, Entry, pair_up};
 use crate::backup::reader::Reader;
 use crate::backup::reader::index::stored_manifest;
-use crate::backup::tasks::{self, lock};
+use crate::backup::tasks::{self};
 use crate::folder::{BackupDisk, FileHasher, WHOLE, content_of, identity, is_absent};
 use crate::merge::{ChunkId, ContentId, ListingId, PRIVATE, RelPath};
 
@@ -130,7 +130,7 @@ impl<D: BackupDisk> Worker<'_, D> {
         } else if status.size <= WHOLE {
             let len = disk.read_at(&file, &mut self.buffer[..status.size as usize], 0)?;
             content_of(ChunkId(blake3::hash(&self.buffer[..len]).into())) == content
-        } else if status.links > 1 && lock(self.linked).contains(&key) {
+        } else if status.links > 1 && self.linked.lock().contains(&key) {
             true
         } else {
             // With the manifest, the hasher need not search for the ends of the chunks.
@@ -144,7 +144,7 @@ impl<D: BackupDisk> Worker<'_, D> {
             }
             let is_intact = hasher.finish().is_some_and(|found| found.content() == content);
             if is_intact && status.links > 1 {
-                lock(self.linked).insert(key);
+                self.linked.lock().insert(key);
             }
             is_intact
         };

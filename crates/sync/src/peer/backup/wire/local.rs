@@ -1,13 +1,12 @@
 //! Gives a destination in the source's process what a connection would: `--rate`, a way to stop, and errors that are told apart.
 
+use netbelt_os::lock::{Condvar, Mutex};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use crate::backup::catalog::{Entry, Report};
 use crate::backup::destination::{Destination, Lane, Move, Refusal, Survey};
-use crate::backup::tasks::lock;
 use crate::folder::Manifest;
 use crate::merge::{ChunkId, DeviceId, ListingId, RelPath};
 use crate::peer::rate::RateLimiter;
@@ -27,7 +26,7 @@ pub(in crate::peer) struct Control {
 impl Control {
     /// Makes all further calls fail. Waits up to `limit` until the files that have arrived are saved.
     pub(in crate::peer) fn stop(&self, limit: Duration) {
-        let is_running = lock(&self.is_running);
+        let is_running = self.is_running.lock();
         self.is_stopped.store(true, Ordering::Relaxed);
         self.changed.notify_all();
         drop(self.changed.wait_timeout_while(is_running, limit, |is_running| *is_running));
@@ -38,14 +37,14 @@ impl Control {
     }
 
     fn set_running(&self, is_running: bool) {
-        *lock(&self.is_running) = is_running;
+        *self.is_running.lock() = is_running;
         self.changed.notify_all();
     }
 
     /// Returns early after a stop.
     fn pause(&self, time: Duration) {
         if !time.is_zero() {
-            drop(self.changed.wait_timeout_while(lock(&self.is_running), time, |_| !self.is_stopped()));
+            drop(self.changed.wait_timeout_while(self.is_running.lock(), time, |_| !self.is_stopped()));
         }
     }
 }
@@ -75,7 +74,7 @@ impl Gate<'_> {
     /// Keeps `error`, and returns a copy.
     fn note(&self, error: io::Error) -> io::Error {
         let copy = io::Error::new(error.kind(), error.to_string());
-        lock(&self.failure).get_or_insert(error);
+        self.failure.lock().get_or_insert(error);
         copy
     }
 }
@@ -93,8 +92,8 @@ impl<'a, D: Destination> Local<'a, D> {
     /// Commits the complete files of an unfinished run, so that the next one resumes. Returns the first error of the backup.
     pub(in crate::peer) fn end(self) -> io::Result<()> {
         let Self { backup, gate: Gate { control, failure, .. } } = self;
-        let is_running = *lock(&control.is_running);
-        let result = match failure.into_inner().unwrap_or_else(PoisonError::into_inner) {
+        let is_running = *control.is_running.lock();
+        let result = match failure.into_inner() {
             Some(error) => Err(error),
             None if is_running => backup.commit().map(drop),
             None => Ok(()),

@@ -1,9 +1,9 @@
 //! The source's end of a connection: a destination whose calls go to the agent.
 
+use netbelt_os::lock::Mutex;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self as blocking, TrySendError};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -16,7 +16,6 @@ use super::messages::{Call, Reply, Request, WINDOW};
 use crate::backup::catalog::encoding::invalid;
 use crate::backup::catalog::{Entry, Report, listing_id};
 use crate::backup::destination::{Destination, Lane, Move, Refusal, Survey};
-use crate::backup::tasks::lock;
 use crate::folder::Manifest;
 use crate::merge::{ChunkId, DeviceId, ListingId, RelPath};
 use crate::peer::rate::RateLimiter;
@@ -124,18 +123,18 @@ pub(in crate::peer) struct Remote {
 impl Remote {
     /// Waits until the agent has opened the backup, and passes this destination to `work`. The outer error is that of the connection.
     pub(in crate::peer) fn serve<T>(self, work: impl FnOnce(&dyn Destination) -> T) -> io::Result<T> {
-        match lock(&self.answers).blocking_recv().ok_or_else(closed)? {
-            Answer::Reply(Reply::Ready(id)) => *lock(&self.id) = id,
+        match self.answers.lock().blocking_recv().ok_or_else(closed)? {
+            Answer::Reply(Reply::Ready(id)) => *self.id.lock() = id,
             _ => return Err(invalid("reply")),
         }
         let result = work(&self);
-        self.failure.into_inner().unwrap_or_else(PoisonError::into_inner).map_or(Ok(result), Err)
+        self.failure.into_inner().map_or(Ok(result), Err)
     }
 
     /// Keeps `error`, and returns a copy.
     fn note(&self, error: io::Error) -> io::Error {
         let copy = io::Error::new(error.kind(), error.to_string());
-        lock(&self.failure).get_or_insert(error);
+        self.failure.lock().get_or_insert(error);
         copy
     }
 
@@ -152,11 +151,11 @@ impl Remote {
     }
 
     fn ask(&self, request: &Request<'_>) -> io::Result<Answer> {
-        let mut answers = lock(&self.answers);
+        let mut answers = self.answers.lock();
         let began = Instant::now();
         self.send(request)?;
         let answer = self.receive(&mut answers)?;
-        let mut shortest = lock(&self.round_trip);
+        let mut shortest = self.round_trip.lock();
         *shortest = Some(began.elapsed().min(shortest.unwrap_or(Duration::MAX)));
         Ok(answer)
     }
@@ -171,7 +170,7 @@ impl Remote {
 
 impl Destination for Remote {
     fn id(&self) -> Option<DeviceId> {
-        *lock(&self.id)
+        *self.id.lock()
     }
 
     fn survey(&self) -> io::Result<Survey> {
@@ -185,7 +184,7 @@ impl Destination for Remote {
     }
 
     fn listings(&self, ids: &[ListingId], take: &mut dyn FnMut(Vec<Entry>) -> io::Result<()>) -> io::Result<()> {
-        let mut answers = lock(&self.answers);
+        let mut answers = self.answers.lock();
         self.send(&Request::Call(Call::Listings(ids.to_vec())))?;
         let mut taken = Ok(());
         for id in ids {
@@ -203,7 +202,7 @@ impl Destination for Remote {
 
     fn begin(&self, start: &Report) -> io::Result<()> {
         let Reply::Ready(id) = self.call(Call::Begin(Box::new(start.clone())))? else { return Err(self.unexpected()) };
-        *lock(&self.id) = id;
+        *self.id.lock() = id;
         Ok(())
     }
 
@@ -216,7 +215,7 @@ impl Destination for Remote {
         if self.open_lanes.load(Ordering::Acquire) > 0 {
             return Err(io::Error::other("the previous lanes are still open"));
         }
-        let at_least = if *lock(&self.round_trip) >= Some(HIGH_LATENCY) { LANES_AT_HIGH_LATENCY } else { 1 };
+        let at_least = if *self.round_trip.lock() >= Some(HIGH_LATENCY) { LANES_AT_HIGH_LATENCY } else { 1 };
         let Answer::Lanes(lanes) = self.ask(&Request::Lanes { at_least })? else { return Err(self.unexpected()) };
         self.open_lanes.store(lanes.len(), Ordering::Release);
         let open = |(number, replies)| {

@@ -1,6 +1,7 @@
+use netbelt_os::lock::{Condvar, Mutex};
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 use netbelt_base::threads;
@@ -16,7 +17,6 @@ use super::{Control, Fault, Local, MAX_SILENCE, Pace, connect, frames, fuzzing, 
 use crate::backup::catalog::encoding::Input;
 use crate::backup::catalog::{Body, Entry, Report, Root, empty_listing, listing_id};
 use crate::backup::destination::{Destination, Lane, Move, Refusal, Survey};
-use crate::backup::tasks::lock;
 use crate::folder::Manifest;
 use crate::merge::{ChunkId, ContentId, DeviceId, ListingId, RelPath, WallTime};
 
@@ -52,20 +52,20 @@ struct Recorder(Arc<(Mutex<Vec<String>>, Condvar)>);
 impl Recorder {
     fn note(&self, call: String) -> io::Result<()> {
         let (calls, changed) = &*self.0;
-        lock(calls).push(call);
+        calls.lock().push(call);
         changed.notify_all();
         Ok(())
     }
 
     fn calls(&self) -> Vec<String> {
         let (calls, _) = &*self.0;
-        lock(calls).clone()
+        calls.lock().clone()
     }
 
     fn wait_for(&self, start: &str) {
         let (calls, changed) = &*self.0;
         let lacks = |calls: &mut Vec<String>| !calls.iter().any(|call| call.starts_with(start));
-        let (_calls, waited) = changed.wait_timeout_while(lock(calls), DEADLINE, lacks).unwrap();
+        let (_calls, waited) = changed.wait_timeout_while(calls.lock(), DEADLINE, lacks);
         assert!(!waited.timed_out(), "no call '{start}'");
     }
 }
