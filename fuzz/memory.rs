@@ -1,7 +1,8 @@
 //! Limits the memory of a check. libFuzzer's own `-malloc_limit_mb` needs a sanitizer, which a stable toolchain lacks.
 
 use std::alloc::{GlobalAlloc, Layout, System};
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 static USED: AtomicUsize = AtomicUsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);

@@ -6,8 +6,9 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use crate::tools;
 use netbelt_cli::{Common, main_as_task};
+
+use crate::tools;
 
 pub type Program = fn() -> ExitCode;
 

@@ -28,7 +28,8 @@ impl Connection {
     fn open(addr: &str, method: &'static str) -> Result<Self> {
         let connector = Connector::from_env()?;
         let socket = connector.connect_blocking(addr, TIMEOUT)?;
-        let (protocol, [input, out, prefix]) = (Etcd::new(connector.scheme(), addr, method), [const { Vec::new() }; 3]);
+        let protocol = Etcd::new(connector.scheme(), addr, method);
+        let [input, out, prefix] = [const { Vec::new() }; 3];
         Ok(Self { socket, protocol, input, out, prefix, missing: 0, messages: 0, bytes: 0 })
     }
 
@@ -44,7 +45,8 @@ impl Connection {
         while self.messages < count {
             self.read()?;
         }
-        let (messages, bytes) = (std::mem::take(&mut self.messages), std::mem::take(&mut self.bytes));
+        let messages = std::mem::take(&mut self.messages);
+        let bytes = std::mem::take(&mut self.bytes);
         if messages > count || bytes < count * size {
             return Err(
                 format!("expected {count} messages of {size} bytes, and got {messages} with {bytes} in all").into()
@@ -70,7 +72,8 @@ impl Connection {
                     self.missing = u32::from_be_bytes(length) as usize;
                 }
                 let taken = self.missing.min(data.len());
-                (self.missing, data) = (self.missing - taken, &data[taken..]);
+                self.missing -= taken;
+                data = &data[taken..];
                 if self.missing == 0 {
                     self.messages += 1;
                     self.prefix.clear();
@@ -93,11 +96,14 @@ pub(crate) fn watch(addr: &str, connections: usize, watchers_each: usize, size: 
         stream.expect(watchers_each, 0)?;
         streams.push(stream);
     }
-    let (mut writer, mut times) = (Connection::open(addr, PUT)?, Vec::new());
+    let mut writer = Connection::open(addr, PUT)?;
+    let mut times = Vec::new();
     for _ in 0..WATCHED_WRITES {
         let start = Instant::now();
         writer.call(&message(&[key, (2, &vec![b'x'; size])]))?;
-        streams.iter_mut().try_for_each(|stream| stream.expect(watchers_each, size))?;
+        for stream in &mut streams {
+            stream.expect(watchers_each, size)?;
+        }
         times.push(start.elapsed());
         writer.expect(1, 0)?;
     }
@@ -107,7 +113,8 @@ pub(crate) fn watch(addr: &str, connections: usize, watchers_each: usize, size: 
 
 /// Writes the keys for reads and for [`list`], in transactions.
 pub(crate) fn fill(addr: &str, keys: usize, size: usize) -> Result<()> {
-    let (mut connection, value) = (Connection::open(addr, "KV/Txn")?, vec![b'x'; size]);
+    let mut connection = Connection::open(addr, "KV/Txn")?;
+    let value = vec![b'x'; size];
     let put = |number| {
         let request = message(&[(1, format!("bench-{number}").as_bytes()), (2, &value)]);
         message(&[(2, &request[PREFIX_LEN..])])

@@ -21,7 +21,8 @@ const HEADER_LEN: usize = 28;
 
 /// Answers a read with `size` bytes, and any other call with a header.
 pub(crate) async fn serve(addr: &str, size: usize) -> Result<()> {
-    let (listener, tls) = (TcpListener::bind(addr).await?, acceptor_from_env()?);
+    let listener = TcpListener::bind(addr).await?;
+    let tls = acceptor_from_env()?;
     let responses = [0, size].map(|size| Bytes::from(message(&[(1, &vec![0; HEADER_LEN + size])])));
     loop {
         tokio::task::spawn_local(answer(listener.accept().await?.0, tls.clone(), responses.clone()));

@@ -50,7 +50,8 @@ pub(crate) struct Etcd {
 
 impl Etcd {
     pub(crate) fn new(scheme: &'static str, authority: &str, method: &'static str) -> Self {
-        let (authority, window) = (authority.to_owned(), INITIAL_WINDOW as usize);
+        let authority = authority.to_owned();
+        let window = INITIAL_WINDOW as usize;
         Self { scheme, authority, method, next_stream: 1, window, received: 0, succeeded: HashSet::new() }
     }
 
@@ -61,7 +62,8 @@ impl Etcd {
         }
         let Some(window) = self.window.checked_sub(body.len()) else { return Ok(None) };
         let stream = self.next_stream;
-        (self.window, self.next_stream) = (window, stream + 2);
+        self.window = window;
+        self.next_stream = stream + 2;
         if stream == 1 {
             out.extend_from_slice(PREFACE);
             frame(SETTINGS, 0, 0, &[&INITIAL_WINDOW_SIZE[..], &MAX_WINDOW.to_be_bytes()].concat(), out);

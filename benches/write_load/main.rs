@@ -97,7 +97,8 @@ async fn connection(
     // Both collections hold the times at which the clients began their writes.
     let mut unsent = VecDeque::from(vec![Instant::now(); clients]);
     let mut in_flight = HashMap::new();
-    let (mut input, mut out) = (Vec::with_capacity(4096 + 128 * clients), Vec::new());
+    let mut input = Vec::with_capacity(4096 + 128 * clients);
+    let mut out = Vec::new();
     while !(unsent.is_empty() && in_flight.is_empty()) {
         while let Some(&began) = unsent.front() {
             let mut load = load.borrow_mut();
@@ -112,7 +113,9 @@ async fn connection(
         if stream.read_buf(&mut input).await? == 0 {
             return Err("the server closed the connection".into());
         }
-        let (now, mut load, mut parsed) = (Instant::now(), load.borrow_mut(), 0);
+        let now = Instant::now();
+        let mut load = load.borrow_mut();
+        let mut parsed = 0;
         while let Some(message) = protocol.parse(&input[parsed..], &mut out)? {
             parsed += message.len;
             let Some(id) = message.acknowledges else { continue };

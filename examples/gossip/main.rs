@@ -21,7 +21,8 @@ async fn main() -> anyhow::Result<()> {
     let addrs = sockets.iter().map(Udp::local_addr).collect::<Result<Vec<_>, _>>()?;
     let (events, mut raised) = tokio::sync::mpsc::unbounded_channel();
     for (seed, udp) in (1..).zip(sockets) {
-        let (own, events) = (udp.local_addr()?, events.clone());
+        let own = udp.local_addr()?;
+        let events = events.clone();
         let machine = Gossip::new(addrs.iter().copied().filter(|addr| *addr != own), seed);
         let on_event = move |event| _ = events.send((own, event));
         // The driver owns the machine, runs its timers and sends its messages. The handle passes it datagrams and commands.

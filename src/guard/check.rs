@@ -7,13 +7,13 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use netbelt_os::process::peek_exit;
+use netbelt_pool::exit::ExitWatch;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpgid};
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
 
 use super::protocol::CommandExit;
-use netbelt_pool::exit::ExitWatch;
 
 /// The number of bytes that are kept of the end of a check's stderr.
 const KEPT_OUTPUT: usize = 200;

@@ -9,7 +9,12 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
+use netbelt_base::helpers::or_never;
 use netbelt_os::process as os;
+use netbelt_pool::exit::ExitWatch;
+use netbelt_pool::family;
+use netbelt_pool::family::Process;
+use netbelt_pool::termination::Family;
 use netbelt_wire::defaults::GROUP_PAUSE;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
@@ -19,11 +24,6 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use super::check::Check;
 use super::protocol::{self, CommandExit, GUARD_TIMEOUT, GuardMessage, LeaseEnd, Lines, Moment, receive};
 use super::watchdog::{GUARD, this_program};
-use netbelt_base::helpers::or_never;
-use netbelt_pool::exit::ExitWatch;
-use netbelt_pool::family;
-use netbelt_pool::family::Process;
-use netbelt_pool::termination::Family;
 
 /// How long the guard process may take to start. The value is generous, because the computer may be heavily loaded.
 const GUARD_START: Duration = Duration::from_secs(5);
@@ -176,7 +176,9 @@ impl GuardedCommand {
             };
             match message {
                 Some(GuardMessage::Started(pid)) => {
-                    Pid::from_raw(pid).into_iter().for_each(|pid| self.family.set_command(pid));
+                    if let Some(pid) = Pid::from_raw(pid) {
+                        self.family.set_command(pid);
+                    }
                     return Ok(pid);
                 }
                 Some(GuardMessage::LeaseAck(moment)) => self.on_lease_ack(moment),
@@ -258,7 +260,9 @@ impl GuardedCommand {
         let message = timeout_at(deadline, receive(&mut self.lines, GuardMessage::parse)).await.ok().flatten();
         match message {
             Some(GuardMessage::Started(pid)) => {
-                Pid::from_raw(pid).into_iter().for_each(|pid| self.family.set_command(pid));
+                if let Some(pid) = Pid::from_raw(pid) {
+                    self.family.set_command(pid);
+                }
             }
             Some(GuardMessage::Exited(exit)) => self.exit = Some(exit),
             Some(GuardMessage::Reaped) => self.family.group = None,

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use netbelt_base::backoff::Backoff;
 use netbelt_base::signal_copies::SignalCopies;
+use netbelt_base::signals::listen_unless_ignored;
 use netbelt_os::process::{command_line, is_in_foreground};
+use netbelt_pool::shutdown::SIGNAL_DELAY;
 use netbelt_wire::defaults::GROUP_PAUSE;
 use rustix::process::{Pid, Signal};
 use tokio::signal::unix::Signal as Listener;
@@ -17,8 +19,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use super::command::{CommandSpec, End, GuardedCommand, adopt_orphans};
 use super::protocol::{CommandExit, Moment};
 use super::watchdog::{Error, ExecError};
-use netbelt_base::signals::listen_unless_ignored;
-use netbelt_pool::shutdown::SIGNAL_DELAY;
 
 /// Time in which a signal that has already arrived is received.
 const PENDING_SIGNAL: Duration = Duration::from_millis(10);
@@ -100,7 +100,8 @@ pub(crate) async fn run(
     signals: &mut Signals,
     on_start: impl Fn(i32),
 ) -> Result<Outcome, Error> {
-    let (program, shares_group) = (spec.command[0].clone(), spec.shares_group);
+    let program = spec.command[0].clone();
+    let shares_group = spec.shares_group;
     spec.warn_of_survivors();
     let command = GuardedCommand::start(spec, Moment::of(until), adopt_orphans());
     let command = command.map_err(|error| Error::Io("cannot start the guard of the command", error))?;

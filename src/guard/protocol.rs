@@ -53,7 +53,8 @@ impl Moment {
 
     pub(crate) fn now() -> Self {
         let now = clock_gettime(ClockId::Monotonic);
-        let (seconds, nanos) = (u64::try_from(now.tv_sec), u64::try_from(now.tv_nsec));
+        let seconds = u64::try_from(now.tv_sec);
+        let nanos = u64::try_from(now.tv_nsec);
         Self(seconds.unwrap_or_default() * 1_000_000_000 + nanos.unwrap_or_default())
     }
 

@@ -18,7 +18,12 @@ use std::pin::pin;
 use std::process::{Child, Command};
 use std::time::Duration;
 
+use netbelt_base::helpers::or_never;
+use netbelt_base::signals::listen_unless_ignored;
 use netbelt_os::process as os;
+use netbelt_pool::family;
+use netbelt_pool::process::{NOT_EXECUTABLE, locations};
+use netbelt_pool::termination::Family;
 use netbelt_wire::defaults::GROUP_PAUSE;
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
@@ -30,11 +35,6 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep_until};
 
 use super::protocol::{self, CommandExit, GUARD_TIMEOUT, GuardMessage, LeaseEnd, Lines, Moment, receive};
-use netbelt_base::helpers::or_never;
-use netbelt_base::signals::listen_unless_ignored;
-use netbelt_pool::family;
-use netbelt_pool::process::{NOT_EXECUTABLE, locations};
-use netbelt_pool::termination::Family;
 
 /// Name of the hidden subcommand that runs the guard.
 pub(crate) const GUARD: &str = "guard";
@@ -147,7 +147,9 @@ impl Guard {
         let command = Pid::from_child(child);
         self.family.set_command(command);
         let mut launched = pin!(exec_error(launcher));
-        let (mut is_launched, mut has_exited, mut is_over) = (false, false, false);
+        let mut is_launched = false;
+        let mut has_exited = false;
+        let mut is_over = false;
         let mut reaped = None;
         loop {
             reaped = reap_without_list(command).or(reaped);
@@ -158,7 +160,7 @@ impl Guard {
                 has_exited = true;
                 self.send(GuardMessage::Exited(exit)).await;
             }
-            let deadline = self.lease_end.instant().filter(|_| !is_over);
+            let deadline = if is_over { None } else { self.lease_end.instant() };
             let kill_at = tokio::select! {
                 biased;
                 failure = &mut launched, if !is_launched => {

@@ -25,10 +25,14 @@ pub(crate) async fn run(cluster: &Cluster) -> Result<bool, Error> {
     for node in cluster.nodes() {
         let data = cluster.file(node, "");
         delete_data(&data).map_err(cannot("delete", &data))?;
-        NODE_FILES.iter().try_for_each(|extension| delete_file(&cluster.file(node, extension)))?;
+        for extension in &NODE_FILES {
+            delete_file(&cluster.file(node, extension))?;
+        }
     }
     // The file that marks the cluster is the last, so that the command can be repeated after a failure.
-    [OPTIONS, KEYS, CLUSTER].iter().try_for_each(|name| delete_file(&cluster.dir.join(name)))?;
+    for name in &[OPTIONS, KEYS, CLUSTER] {
+        delete_file(&cluster.dir.join(name))?;
+    }
     Ok(!fs::remove_dir(&cluster.dir).is_err_and(|error| error.kind() == io::ErrorKind::DirectoryNotEmpty))
 }
 

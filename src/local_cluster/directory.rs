@@ -14,9 +14,9 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use clap::ValueEnum;
+use netbelt_client::tls::Keyring;
 
 use super::error::{Error, cannot};
-use netbelt_client::tls::Keyring;
 
 pub(crate) const CLUSTER: &str = "cluster";
 pub(crate) const OPTIONS: &str = "options";
@@ -99,7 +99,8 @@ impl Cluster {
         let Some(text) = read(&path)? else { return Ok(None) };
         let parse = || {
             let mut words = text.split_whitespace();
-            let (size, port) = (words.next()?.parse().ok().filter(|size| SIZES.contains(size))?, words.next()?);
+            let size = words.next()?.parse().ok().filter(|size| SIZES.contains(size))?;
+            let port = words.next()?;
             let stored = words.next().map(|name| NodeKind::from_str(name, false)).transpose().ok()?;
             Self::new(stored.or(kind).unwrap_or(NodeKind::Raft), dir, size, port.parse().ok()?)
         };

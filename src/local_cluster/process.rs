@@ -64,7 +64,7 @@ impl Process {
 
     /// Returns false once the node's port and data directory are free.
     fn is_running(&self) -> bool {
-        is_portable() && self.holds_lock() || os::is_listed(self.pid)
+        (is_portable() && self.holds_lock()) || os::is_listed(self.pid)
     }
 
     pub(crate) fn signal(&self, signal: Signal) -> Result<(), Error> {
@@ -153,7 +153,8 @@ impl Started {
         let lines: Vec<_> = log.lines().filter(|line| !line.is_empty()).collect();
         // A usage error begins with its cause, and any other failure ends with it.
         let cause = lines.iter().find(|line| line.starts_with("error: ")).or(lines.last()).unwrap_or(&"no message");
-        let (what, pids) = (format!("{} {what}", self.node), of_other_cluster(cluster));
+        let what = format!("{} {what}", self.node);
+        let pids = of_other_cluster(cluster);
         if pids.is_empty() {
             Error::NotStarted { what, cause: (*cause).to_owned() }
         } else {

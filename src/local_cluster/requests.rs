@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
+use netbelt_client::http::connection::Response;
+use netbelt_client::{self as client, Client, Request, Status};
+use netbelt_wire::defaults::{REQUEST_TIMEOUT, STATUS_TIMEOUT};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::directory::{Cluster, Node, NodeKind, names};
 use super::error::Error;
 use super::process::{POLL, running};
-use netbelt_client::http::connection::Response;
-use netbelt_client::{self as client, Client, Request, Status};
-use netbelt_wire::defaults::{REQUEST_TIMEOUT, STATUS_TIMEOUT};
 
 /// Returns the nodes that lead. Only replica-nodes can have several leaders.
 pub(crate) async fn leaders(cluster: &Cluster) -> Result<Vec<Node>, Error> {
@@ -60,7 +60,7 @@ pub(crate) async fn wait_for_leaders(
     }
 
     let health = async { client(cluster).health(&cluster.addr(running(cluster).next()?)).await.ok() };
-    Err(Error::NoLeader(timeout, health.await.map(|health| format!(": {}", health.description)).unwrap_or_default()))
+    Err(Error::NoLeader(timeout, health.await.map_or_default(|health| format!(": {}", health.description))))
 }
 
 /// Separates the nodes in `side` from the others; an empty `side` connects all. A node that starts later ignores no peer.
@@ -85,7 +85,8 @@ pub(crate) async fn is_member(cluster: &Cluster, member: Node, node: Node) -> bo
 
 fn client(cluster: &Cluster) -> Client {
     let mut client = Client::new(cluster.addrs());
-    (client.server, client.keyring) = (cluster.kind.tool(), cluster.launcher.keyring.clone());
+    client.server = cluster.kind.tool();
+    client.keyring = cluster.launcher.keyring.clone();
     client
 }
 

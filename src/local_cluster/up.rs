@@ -26,7 +26,11 @@ pub(crate) async fn run<E: From<Error>>(
         let cluster = choose()?;
         start_or_undo(&cluster, options, interruption).await.map(|leaders| (cluster, leaders))
     };
-    start.await.inspect_err(|_| new_dirs.into_iter().for_each(|dir| drop(fs::remove_dir(dir))))
+    start.await.inspect_err(|_| {
+        for dir in new_dirs {
+            let _ = fs::remove_dir(dir);
+        }
+    })
 }
 
 async fn start_or_undo<E: From<Error>>(
@@ -34,7 +38,8 @@ async fn start_or_undo<E: From<Error>>(
     options: Option<&[String]>,
     interruption: impl Future<Output = E>,
 ) -> Result<Vec<Node>, E> {
-    let (dir, new_files) = (&cluster.dir, new_files(cluster));
+    let dir = &cluster.dir;
+    let new_files = new_files(cluster);
     let old_options = read_list(dir, OPTIONS)?;
     let new_options = options.filter(|options| *options != old_options);
     if new_options.is_some() && process::running(cluster).next().is_some() {

@@ -5,8 +5,7 @@ use std::io::{self, IsTerminal, Read};
 use std::os::unix::fs::{FileExt, FileTypeExt};
 use std::path::Path;
 
-use netbelt_base::stdio;
-use netbelt_base::threads;
+use netbelt_base::{stdio, threads};
 use netbelt_cli::{Failure, Kind, OrFail};
 use netbelt_node::raft::admin::backup::Backup;
 use netbelt_node::raft::admin::etcd_file::is_from_netbelt;

@@ -5,7 +5,6 @@ use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use netbelt_base::atomic_file::AtomicFile;
-
 use netbelt_cli::{Failure, Kind, OrFail, Output};
 use netbelt_client::backup_file::{is_other_file, may_have_keys};
 

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use super::key_options::KeyFiles;
 use netbelt_base::address::{LOOK_UP_TIMEOUT, look_up_ahead};
 use netbelt_cli::{Failure, Kind};
 use netbelt_client::http::connection::ClientError;
 use netbelt_client::{Client, Error};
 use netbelt_node::net::x509;
+
+use super::key_options::KeyFiles;
 
 /// Returns a client of `nodes`, which run the program `server`.
 pub(super) fn new(nodes: &[String], server: &'static str, keys: &KeyFiles) -> Result<Client, Failure> {

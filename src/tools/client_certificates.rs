@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use netbelt_cli::{Failure, Kind, OrFail};
 use netbelt_client::tls::Keyring;
 use netbelt_node::net::x509;
-
-use netbelt_cli::{Failure, Kind, OrFail};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(about = None, long_about = None)]

@@ -32,7 +32,7 @@ fn choose(kinds: &[NodeKind]) -> Option<Vec<String>> {
         return Some(nodes);
     }
     let here: Vec<_> = kinds.iter().filter_map(|kind| kind.default_cluster()).collect();
-    if clusters.is_empty() && here.is_empty() || !is_refused(DEFAULT) {
+    if (clusters.is_empty() && here.is_empty()) || !is_refused(DEFAULT) {
         return None;
     }
     let mut owners = clusters.iter().filter(|cluster| cluster.addrs.contains(&default));

@@ -3,9 +3,10 @@
 use std::ffi::{OsStr, OsString};
 use std::time::Duration;
 
+use netbelt_cli::{Failure, Kind, args};
+
 use crate::guard::watchdog;
 use crate::guard::watchdog::Error;
-use netbelt_cli::{Failure, Kind, args};
 
 /// Run a command, and end it before the lease ends.
 #[derive(Clone, Debug, clap::Args)]

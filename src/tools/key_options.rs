@@ -5,11 +5,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use netbelt_node::runtime::Site;
-use tokio::signal::unix::{Signal, SignalKind, signal};
-
 use netbelt_cli::{Failure, Kind, OrFail, args, origin};
 use netbelt_client::tls::{Key, KeyFileError, Keyring, server_addr};
+use netbelt_node::runtime::Site;
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(about = None, long_about = None)]
@@ -102,7 +101,8 @@ impl Security {
     }
 
     fn keyring(&self, site: &Site) -> Result<Option<Arc<Keyring>>, Failure> {
-        let (keys, allows_plain) = (self.keys.read()?, self.insecure == Insecure::Yes);
+        let keys = self.keys.read()?;
+        let allows_plain = self.insecure == Insecure::Yes;
         if keys.is_empty() {
             return Ok(None);
         }

@@ -4,17 +4,15 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use netbelt_node::identity::data_dir::Fresh;
-use netbelt_node::net::setting_names::SettingNames;
-use netbelt_node::runtime::{Error, Site};
-use tokio::net::TcpListener;
-use tokio_util::sync::CancellationToken;
-
 use netbelt_base::tcp;
 use netbelt_cli::helpers::{bind_failure, resolve};
 use netbelt_cli::{Failure, Kind, OrFail, args, origin, ready};
-use netbelt_node::identity::data_dir::DataDirError;
+use netbelt_node::identity::data_dir::{DataDirError, Fresh};
+use netbelt_node::net::setting_names::SettingNames;
+use netbelt_node::runtime::{Error, Site};
 use netbelt_wire::node_id::NodeId;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
 
 /// The options that determine a node's listen address.
 pub(super) struct Listen<'a> {
@@ -227,7 +225,8 @@ mod tests {
     #[test]
     fn error_suggests_remedy_if_data_directory_was_copied() {
         let copied = DataDirError::Copied { path: "n1.raft".into(), id: "n1".to_owned() };
-        let (fact, message) = (copied.to_string(), data_dir_failure(copied).to_string());
+        let fact = copied.to_string();
+        let message = data_dir_failure(copied).to_string();
         assert!(message.starts_with(&fact) && message.contains("--moved"), "{message}");
     }
 }

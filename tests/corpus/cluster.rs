@@ -55,7 +55,8 @@ pub(crate) fn peer_message(bytes: &[u8]) {
             }
         }
         _ => {
-            let (mut stream, mut again) = (BytesMut::from(bytes), BytesMut::new());
+            let mut stream = BytesMut::from(bytes);
+            let mut again = BytesMut::new();
             while let Ok(Some(content)) = envelope::take(&mut stream, MAX_ENVELOPE) {
                 assert!(content.len() < MAX_ENVELOPE);
                 envelope::put(&mut again, |out| out.extend_from_slice(&content));
@@ -91,7 +92,8 @@ fn segment(bytes: &[u8]) {
     let mut file = [&b"nbeltlog"[..], &[1_u64, 1, 0, SIZE as u64].map(u64::to_le_bytes).concat(), &[0; 20]].concat();
     file.extend(crc32c(&file).to_le_bytes());
     let seal = crc32c_append(crc32c(&[0; 8]), &1_u64.to_le_bytes());
-    let (mut prev, mut frames) = (0, Vec::new());
+    let mut prev = 0;
+    let mut frames = Vec::new();
     for body in pieces(bytes).into_iter().filter(|body| (1..500).contains(&body.len())).take(12) {
         let len = body.len() as u32;
         let place = crc32c_append(seal, &[file.len() as u32, 0, len, prev].map(u32::to_le_bytes).concat());
@@ -112,7 +114,7 @@ fn segment(bytes: &[u8]) {
         Ok(records) => {
             let read = records.iter().map(|record| [&(record.len() as u32).to_le_bytes()[..], record].concat());
             let read = read.collect::<Vec<_>>().concat();
-            assert!(read == frames.concat() || is_damaged && read == frames[..frames.len() - 1].concat());
+            assert!(read == frames.concat() || (is_damaged && read == frames[..frames.len() - 1].concat()));
         }
         Err(error) => assert!(is_damaged || error.to_string().contains("record lengths are invalid"), "{error}"),
     }
@@ -133,7 +135,9 @@ pub(crate) fn snapshot(bytes: &[u8]) {
 
 fn restore(chunks: impl IntoIterator<Item = Bytes>) -> Result<State, SnapshotError> {
     let mut restorer = Restorer::default();
-    chunks.into_iter().try_for_each(|chunk| restorer.push(chunk))?;
+    for chunk in chunks {
+        restorer.push(chunk)?;
+    }
     restorer.finish()
 }
 
@@ -179,7 +183,9 @@ fn write_backup(header: Header, chunks: &[Bytes]) -> Vec<u8> {
 
 /// Reads `file` in steps of `step` bytes.
 fn read_backup(file: &[u8], step: usize) -> Result<(Header, Vec<Bytes>), BackupError> {
-    let (mut reader, mut header, mut chunks) = (Reader::default(), None, Vec::new());
+    let mut reader = Reader::default();
+    let mut header = None;
+    let mut chunks = Vec::new();
     for bytes in file.chunks(step) {
         reader.push(bytes);
         while let Some(part) = reader.next_part()? {
@@ -236,7 +242,9 @@ pub(crate) fn store_entry(bytes: &[u8]) {
         let part = Restore::Part { id: 1, number: 0, bytes: Bytes::copy_from_slice(pieces(bytes)[0]) };
         let restoring = [Restore::Begin { id: 1, plan }, part, Restore::Commit { id: 1, parts: 1 }];
         let restoring = restoring.map(|step| Entry::Request(None, Request::Restore(step)));
-        start.into_iter().chain(entries).chain(restoring).for_each(|entry| drop(state.apply_entry(entry, is_awaited)));
+        for entry in start.into_iter().chain(entries).chain(restoring) {
+            state.apply_entry(entry, is_awaited);
+        }
         state
     });
     assert_eq!(answering, silent);

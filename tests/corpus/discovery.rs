@@ -68,7 +68,9 @@ fn converse(end: End, mut script: &[u8]) {
     const OWN: [u8; 16] = [9; 16];
     let commitment = |nonce| Pairing::new(End::Dials, BINDING, nonce).1.unwrap();
     let (mut pairing, first) = Pairing::new(end, BINDING, OWN);
-    let (mut sent, mut accepted, mut shown) = (Vec::from_iter(first), Vec::new(), None);
+    let mut sent = Vec::from_iter(first);
+    let mut accepted = Vec::new();
+    let mut shown = None;
     while let Some((len, rest)) = script.split_first() {
         let Some((bytes, rest)) = rest.split_at_checked(usize::from(len & 0x7f)) else { return };
         script = rest;

@@ -111,7 +111,9 @@ pub(crate) fn event(line: &[u8]) {
 /// batches and the tree that results from them.
 pub(crate) fn batch(bytes: &[u8]) {
     read_log(bytes);
-    let (mut authors, mut history, mut log) = (Authors::default(), History::new(), Vec::new());
+    let mut authors = Authors::default();
+    let mut history = History::new();
+    let mut log = Vec::new();
     let lines: Vec<_> = bytes.split(|byte| *byte == b'\n').collect();
     for script in lines.split(|line| line.is_empty()).filter(|script| !script.is_empty()) {
         let Some((batch, mut text)) = authors.sign(script) else { continue };
@@ -184,13 +186,15 @@ impl Authors {
     fn sign(&mut self, script: &[&[u8]]) -> Option<(Batch, Vec<u8>)> {
         let number = usize::from(script[0][0]) % KEYS.len();
         let author = Author { device: DeviceId(KEYS[number].verifying_key().to_bytes()), incarnation: 1 };
-        let (mut chain, mut text) = (self.chains[number].clone(), Vec::new());
+        let mut chain = self.chains[number].clone();
+        let mut text = Vec::new();
         if script[0][0].is_ascii_uppercase() {
             chain.pop();
         }
         for line in script {
-            let prev = chain.last().map(|id| format!(r#""prev":"{id}","#)).unwrap_or_default();
-            let (seq, second) = (chain.len() + 1, line[0] % 60);
+            let prev = chain.last().map_or_default(|id| format!(r#""prev":"{id}","#));
+            let seq = chain.len() + 1;
+            let second = line[0] % 60;
             let start = format!(r#"{{"author":"{author}","seq":{seq},{prev}"time":"2026-01-02T03:04:{second:02}Z","#);
             let event = [start.as_bytes(), &self.expand(&line[1..]), b"}"].concat();
             chain.push(EventId(blake3::hash(&event).into()));
@@ -217,7 +221,8 @@ impl Authors {
                     rest
                 }
                 [b'%', byte, rest @ ..] => {
-                    let (content, second) = (EventId([byte % 4; 32]), byte % 60);
+                    let content = EventId([byte % 4; 32]);
+                    let second = byte % 60;
                     let file = format!(r#""content":"{content}","size":1,"mtime":"2026-01-02T03:04:{second:02}Z""#);
                     text.extend(file.bytes());
                     rest

@@ -31,8 +31,8 @@ fn repository_has_no_large_file() {
 fn clone_on_windows_has_the_same_sources() {
     let mut changed = listed(&["--stage", "--eol"]);
     changed.retain(|entry| {
-        entry.starts_with("120000") && !entry.contains("/LICENSE-")
-            || !entry.contains("eol=lf") && !entry.contains("attr/-text")
+        (entry.starts_with("120000") && !entry.contains("/LICENSE-"))
+            || (!entry.contains("eol=lf") && !entry.contains("attr/-text"))
     });
     assert_eq!(changed, [""; 0]);
 }

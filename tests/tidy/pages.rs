@@ -88,7 +88,7 @@ fn path(word: &str) -> Option<Vec<&str>> {
 fn exports(file: &File, name: &str) -> bool {
     let is_reexport = |named: &PathRef| named.is_reexport && named.alias.as_deref() == Some(name);
     file.defines(name)
-        || file.tokens.iter().any(|token| token.text == name) && file.paths(&BTreeSet::new()).iter().any(is_reexport)
+        || (file.tokens.iter().any(|token| token.text == name) && file.paths(&BTreeSet::new()).iter().any(is_reexport))
 }
 
 /// Returns true if `item` appears to be a member of the type named in `of`. Searches only files that define or implement that type.
@@ -103,7 +103,7 @@ fn resolves(path: &[&str], library: &[File], foreign: &BTreeSet<String>) -> bool
     if foreign.contains(path[0]) {
         return true;
     }
-    let path = path.strip_prefix(&["netbelt"]).unwrap_or(path);
+    let path = path.trim_prefix(&["netbelt"]);
     let starts = library.iter().filter(|file| file.module.last().is_some_and(|last| last == path[0]));
     let ends = starts.flat_map(|start| {
         library.iter().filter_map(|file| {
@@ -127,7 +127,8 @@ fn resolves(path: &[&str], library: &[File], foreign: &BTreeSet<String>) -> bool
 #[test]
 fn documentation_has_no_broken_links_or_paths() {
     let tree = tree();
-    let (library, foreign) = (exported_library(), external_crates());
+    let library = exported_library();
+    let foreign = external_crates();
     let mut wrong = Vec::new();
     for at in pages() {
         let page = fs::read_to_string(&at).unwrap();
@@ -135,7 +136,7 @@ fn documentation_has_no_broken_links_or_paths() {
         let mut missing = BTreeSet::new();
         for word in words(&page).filter(|word| FOLDERS.iter().any(|folder| word.starts_with(folder))) {
             let named = word.split(['#', '*']).next().unwrap().trim_end_matches('/');
-            if !tree.iter().any(|file| file == named || word.contains('*') && file.starts_with(named)) {
+            if !tree.iter().any(|file| file == named || (word.contains('*') && file.starts_with(named))) {
                 missing.insert(word.to_owned());
             }
         }
@@ -182,7 +183,8 @@ fn readme_of_a_folder_names_each_entry() {
 
 #[test]
 fn unresolvable_rust_path_is_detected() {
-    let (library, foreign) = (exported_library(), external_crates());
+    let library = exported_library();
+    let foreign = external_crates();
     let is_resolved = |word: &str| resolves(&path(word).unwrap(), &library, &foreign);
     let existing = ["net::driver", "disk::Log", "driver::Handle", "raft::Raft::step", "Log::append", "tokio::net::Any"];
     for word in existing {

@@ -35,7 +35,8 @@ pub(crate) struct PathRef {
 pub(crate) fn tokens(text: &str) -> Vec<Token> {
     let bytes = text.as_bytes();
     let mut found = Vec::new();
-    let (mut at, mut line) = (0, 1);
+    let mut at = 0;
+    let mut line = 1;
     while at < bytes.len() {
         let rest = &text[at..];
         let length = match bytes[at] {
@@ -165,7 +166,8 @@ impl File {
         let mut code = Vec::new();
         // The enclosing inline modules, each with the brace depth at which it ends.
         let mut inner: Vec<(String, usize)> = Vec::new();
-        let (mut at, mut depth) = (0, 0);
+        let mut at = 0;
+        let mut depth = 0;
         while at < self.tokens.len() {
             let here = &self.tokens[at..];
             let before = at.checked_sub(1).map_or("", |at| self.tokens[at].text.as_str());
@@ -190,7 +192,7 @@ impl File {
                     continue;
                 }
                 // A name after one dot is a field or method. A name after two dots (a range or a struct update) can start a path.
-                _ if before != "::" && (before != "." || at > 1 && self.tokens[at - 2].text == ".") => {
+                _ if before != "::" && (before != "." || (at > 1 && self.tokens[at - 2].text == ".")) => {
                     let mut path = vec![here[0].text.clone()];
                     while starts_with(&here[path.len() * 2 - 1..], &["::"])
                         && here.get(path.len() * 2).is_some_and(|token| is_word(&token.text))
@@ -249,7 +251,7 @@ impl File {
     pub(crate) fn mentions(&self, word: &str) -> bool {
         let mut in_use = false;
         self.tokens.windows(2).any(|two| {
-            in_use = two[0].text == "use" || in_use && two[0].text != ";";
+            in_use = two[0].text == "use" || (in_use && two[0].text != ";");
             !in_use && two[0].text != "." && two[1].text == word
         })
     }

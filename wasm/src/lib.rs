@@ -3,8 +3,8 @@
 
 use std::cell::RefCell;
 
-use netbelt_wire::mutants;
 use netbelt_sim::play::Player;
+use netbelt_wire::mutants;
 
 thread_local! {
     static BUFFER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };

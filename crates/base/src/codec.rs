@@ -4,10 +4,9 @@
 use std::io;
 
 use bytes::{Buf, Bytes, BytesMut};
-use tokio_util::codec::{Decoder, Encoder};
-
 pub use netbelt_wire::frame::{FrameError, Framing};
 use netbelt_wire::frame::{PREFIX, Scanner};
+use tokio_util::codec::{Decoder, Encoder};
 
 /// Splits a stream into payloads without copying them. It reserves no memory, and rejects a frame as soon as its length exceeds the limit.
 #[derive(Clone, Debug)]
@@ -80,7 +79,8 @@ impl<T: AsRef<[u8]>> Encoder<T> for FrameCodec {
     type Error = Error;
 
     fn encode(&mut self, payload: T, out: &mut BytesMut) -> Result<(), Error> {
-        let (payload, max) = (payload.as_ref(), self.max.min(u32::MAX as usize));
+        let payload = payload.as_ref();
+        let max = self.max.min(u32::MAX as usize);
         if self.framing != Framing::Raw && payload.len() > max {
             return Err(FrameError::TooLarge { len: payload.len(), max }.into());
         }
@@ -106,7 +106,9 @@ mod tests {
             step in 1usize..20,
         ) {
             let (end, frames) = Scanner::new(framing, 20).whole(&stream).unwrap_or_default();
-            let (mut codec, mut buffer, mut again) = (FrameCodec::new(framing, 20), BytesMut::new(), BytesMut::new());
+            let mut codec = FrameCodec::new(framing, 20);
+            let mut buffer = BytesMut::new();
+            let mut again = BytesMut::new();
             let mut count = 0;
             for part in stream.chunks(step) {
                 buffer.extend_from_slice(part);

@@ -28,7 +28,8 @@ mod tests {
     #[test]
     fn lock_ends_on_drop_although_a_copy_of_the_descriptor_stays_open() {
         let path = tempfile::NamedTempFile::new().unwrap();
-        let (locked, other) = (LockedFile(path.reopen().unwrap()), path.reopen().unwrap());
+        let locked = LockedFile(path.reopen().unwrap());
+        let other = path.reopen().unwrap();
         locked.lock().unwrap();
         let _copy = locked.try_clone().unwrap();
         assert!(other.try_lock().is_err());

@@ -7,11 +7,11 @@
 //! open a file during that time. The child's descriptors must be numbered below the original limit, so [`keep`] moves the pool's own
 //! descriptors above it.
 
-use netbelt_os::lock::RwLock;
 use std::os::fd::OwnedFd;
 use std::sync::OnceLock;
 
 use netbelt_os::files::{current_limit, highest_limit, open_count};
+use netbelt_os::lock::RwLock;
 use rustix::io::fcntl_dupfd_cloexec;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

@@ -13,7 +13,7 @@ pub fn own_addresses() -> io::Result<Vec<IpAddr>> {
 
 /// Returns the indices of all network interfaces of this machine.
 pub fn own_interfaces() -> Vec<u32> {
-    if_nameindex().map(|all| all.iter().map(nix::net::if_::Interface::index).collect()).unwrap_or_default()
+    if_nameindex().map_or_default(|all| all.iter().map(nix::net::if_::Interface::index).collect())
 }
 
 /// Returns the IP address of `entry`, if it has one.

@@ -28,7 +28,8 @@ mod tests {
 
     #[test]
     fn same_signal_is_a_copy_only_within_the_window() {
-        let (mut copies, start) = (SignalCopies::default(), Instant::now());
+        let mut copies = SignalCopies::default();
+        let start = Instant::now();
         let arrivals = [(2, 0), (2, 6), (2, 99), (2, 100), (15, 101), (15, 102)];
         let found = arrivals.map(|(signal, millis)| copies.is_copy(signal, start + Duration::from_millis(millis)));
         assert_eq!(found, [false, true, true, false, false, true]);

@@ -105,10 +105,11 @@ impl<R: Read> BufRead for Decoded<R> {
         while self.taken == self.text.len() {
             let Some(Source::Utf16(decoder, has_stray_newline)) = &mut self.source else { return self.from.fill_buf() };
             let bytes = self.from.fill_buf()?;
-            let (mut text, is_end) = (vec![0; 2 * bytes.len() + 8], bytes.is_empty());
+            let mut text = vec![0; 2 * bytes.len() + 8];
+            let is_end = bytes.is_empty();
             let (result, read, written) = decoder.decode_to_utf8_without_replacement(bytes, &mut text, is_end);
             text.truncate(written);
-            let is_mixed = matches!(result, DecoderResult::Malformed(..)) || is_end && *has_stray_newline;
+            let is_mixed = matches!(result, DecoderResult::Malformed(..)) || (is_end && *has_stray_newline);
             *has_stray_newline = bytes.ends_with(b"\n") && !text.ends_with(b"\n");
             self.from.consume(read);
             if is_end {
@@ -117,7 +118,8 @@ impl<R: Read> BufRead for Decoded<R> {
             if is_mixed {
                 return Err(Error::Mixed.into());
             }
-            (self.text, self.taken) = (text, 0);
+            self.text = text;
+            self.taken = 0;
             if is_end {
                 break;
             }

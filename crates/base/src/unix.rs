@@ -14,13 +14,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use netbelt_os::socket::{MAX_UNIX_PATH, nonblocking};
+use netbelt_wire::defaults::BACKLOG;
 use socket2::{Domain, SockAddr, Type};
 use thiserror::Error;
 use tokio::net::{TcpStream, UnixListener};
 
 use crate::file_lock::LockedFile;
 use crate::tcp::Listen;
-use netbelt_wire::defaults::BACKLOG;
 
 /// Maximum length of a socket path in bytes, limited by the size of the socket address structure.
 pub const MAX_PATH: usize = MAX_UNIX_PATH;

@@ -6,10 +6,10 @@ use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use netbelt_base::helpers::counted;
 use rustix::fs::{FlockOperation, flock};
 
 use crate::{Failure, OrFail};
-use netbelt_base::helpers::counted;
 
 /// Upper bound on the length of a line that any tool writes.
 const LONGEST_LINE: u64 = 1 << 20;
@@ -61,7 +61,7 @@ pub fn whole_lines(mut file: &File, length: u64, is_ours: impl FnOnce(&[u8]) -> 
     let mut end = vec![0; (length - from) as usize];
     file.read_exact_at(&mut end, from)?;
     let last = memchr::memrchr(b'\n', &end).map_or(0, |newline| newline + 1);
-    if last == end.len() || (last > 0 || from == 0) && is_ours(&end[last..]) {
+    if last == end.len() || ((last > 0 || from == 0) && is_ours(&end[last..])) {
         return Ok(from + last as u64);
     }
     file.write_all(b"\n").map(|()| length)

@@ -13,7 +13,8 @@ pub fn duration_range(text: &str) -> Result<RangeInclusive<Duration>, String> {
     let explain = || format!("'{text}' is not a range of durations such as 150ms..300ms");
     let (from, to) = text.split_once("..").ok_or_else(explain)?;
     let parse = |text| netbelt_base::duration::parse(text).ok_or_else(explain);
-    let (from, to) = (parse(from)?, parse(to)?);
+    let from = parse(from)?;
+    let to = parse(to)?;
     if from <= to { Ok(from..=to) } else { Err(format!("'{text}' is not a range: the shorter duration comes first")) }
 }
 

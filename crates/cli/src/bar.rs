@@ -1,10 +1,10 @@
 //! Hides the progress bar while a log line is written.
 
-use netbelt_os::lock::Mutex;
 use std::io::{self, Write};
 use std::sync::MutexGuard;
 
 use indicatif::ProgressBar;
+use netbelt_os::lock::Mutex;
 
 use super::outlet;
 

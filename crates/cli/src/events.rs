@@ -7,12 +7,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::time::Duration;
 
+use netbelt_base::{stdio, threads};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::output::Stream;
-use netbelt_base::stdio;
-use netbelt_base::threads;
 
 /// Maximum number of events that are queued for a slow reader.
 const QUEUE: usize = 64 << 10;
@@ -81,7 +80,9 @@ impl Events {
                     return;
                 }
                 text.clear();
-                flush_waiters.iter().for_each(|written| written.notify_one());
+                for written in &flush_waiters {
+                    written.notify_one();
+                }
             }
         })?;
         Ok(Self { queue, lost: Arc::default() })

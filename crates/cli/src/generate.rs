@@ -1,8 +1,7 @@
 //! Generates shell completions and man pages from the argument definitions.
 
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, Command, ValueHint};
@@ -154,7 +153,7 @@ fn with_each_arg(command: Command, change: fn(Arg) -> Arg) -> Command {
 /// Returns the placeholder that `--help` shows for the value, or an empty string. The string is leaked, because clap accepts only static
 /// strings. The leak is harmless, because the process exits soon.
 fn value_name(arg: &Arg) -> &'static str {
-    arg.get_value_names().and_then(<[_]>::first).map(ToString::to_string).unwrap_or_default().leak()
+    arg.get_value_names().and_then(<[_]>::first).map_or_default(ToString::to_string).leak()
 }
 
 /// Adds a shell completion hint based on the argument's type or placeholder: a path, HOST:PORT, CMD, or a list of words such as

@@ -27,12 +27,16 @@ pub(super) fn translate(mut command: &Command, words: &[OsString]) -> Option<Tra
     let text = |at: usize| words.get(at).and_then(|word| word.to_str()).unwrap_or_default();
     let mut new = Translation { words: vec![words.first()?.clone()], ..Translation::default() };
     // The values of options that the command lacks.
-    let (mut nodes, mut port) = (Vec::new(), None);
+    let mut nodes = Vec::new();
+    let mut port = None;
     let names_nodes = (1..words.len()).map(text).take_while(|word| *word != "--").any(is_nodes_option);
-    let (mut at, mut start, mut positionals) = (1, 1, 0);
+    let mut at = 1;
+    let mut start = 1;
+    let mut positionals = 0;
     let mut has_endpoints = false;
     while at < words.len() {
-        let (word, first) = (text(at), at);
+        let word = text(at);
+        let first = at;
         at += 1;
         if word.len() > 1 && word.starts_with('-') {
             let (name, attached) = split_option(command, word);
@@ -54,14 +58,20 @@ pub(super) fn translate(mut command: &Command, words: &[OsString]) -> Option<Tra
                     break;
                 }
             }
-        } else if let Some(inner) = command.find_subcommand(word).filter(|_| positionals == 0) {
+        } else if let Some(inner) = command.find_subcommand(word)
+            && positionals == 0
+        {
             new.words.push(word.into());
-            (command, start) = (inner, new.words.len());
-        } else if let Some(inner) =
-            command.find_subcommand("send").filter(|_| word == "localhost" || word.contains(['.', ':']))
+            command = inner;
+            start = new.words.len();
+        } else if let Some(inner) = command.find_subcommand("send")
+            && (word == "localhost" || word.contains(['.', ':']))
         {
             new.words.push("send".into());
-            (command, start, at, new.is_guess) = (inner, new.words.len(), first, true);
+            command = inner;
+            start = new.words.len();
+            at = first;
+            new.is_guess = true;
         } else {
             let has_port = is_host(word) && is_port(text(at));
             // `--nodes` fills the first position, unless the command has that option.
@@ -84,7 +94,7 @@ pub(super) fn translate(mut command: &Command, words: &[OsString]) -> Option<Tra
                 {
                     // The word may be a surplus value, a misspelt subcommand, a peer, or a number as in `--quorum 2`.
                     new.is_guess |= positionals > 0
-                        || has_port && command.has_subcommands()
+                        || (has_port && command.has_subcommands())
                         || if is_port(word) {
                             word.len() < 4 && text(first - 1).starts_with("--")
                         } else {
@@ -124,7 +134,7 @@ impl Translation {
         } else if let Some(port) = port_alone(word) {
             // Elsewhere, `:PORT` means all addresses.
             self.is_guess |= port != word || !is_listener(place);
-            let previous = self.words.last().filter(|_| place.is_positional()).map(OsString::as_os_str);
+            let previous = if place.is_positional() { self.words.last().map(OsString::as_os_str) } else { None };
             let model = previous.or(place.get_default_values().first().map(AsRef::as_ref));
             let host = model.and_then(|model| model.to_str()?.rsplit_once(':')).map_or("127.0.0.1", |(host, _)| host);
             address = if value_name(place) == "[HOST:]PORT" { port.to_owned() } else { format!("{host}:{port}") };
@@ -198,7 +208,7 @@ fn split_option<'a>(command: &Command, word: &'a str) -> (&'a str, Option<&'a st
     }
     let mut splits = (2..word.len()).filter_map(|end| word.split_at_checked(end));
     let split = splits.find(|(name, _)| find_option(command, name).is_none_or(needs_value));
-    split.map_or((word, None), |(name, value)| (name, Some(value.strip_prefix('=').unwrap_or(value))))
+    split.map_or((word, None), |(name, value)| (name, Some(value.trim_prefix('='))))
 }
 
 /// Returns the option `--name`, or the last one of `-abc`.
@@ -235,7 +245,7 @@ fn value_name(place: &Arg) -> &str {
 
 fn is_address(place: &Arg) -> bool {
     let name = value_name(place);
-    name == "[HOST:]PORT" || name.contains("HOST:PORT") && !name.starts_with("http")
+    name == "[HOST:]PORT" || (name.contains("HOST:PORT") && !name.starts_with("http"))
 }
 
 fn is_listener(place: &Arg) -> bool {
@@ -252,7 +262,7 @@ fn needs_value(option: &Arg) -> bool {
 
 fn is_host(word: &str) -> bool {
     let is_name = !word.bytes().all(|byte| byte.is_ascii_digit()) && !word.bytes().any(|byte| b":/ ".contains(&byte));
-    is_name && !word.starts_with('-') || word.ends_with(']') || is_ipv6(word)
+    (is_name && !word.starts_with('-')) || word.ends_with(']') || is_ipv6(word)
 }
 
 fn is_number(word: &str) -> bool {
@@ -265,7 +275,7 @@ fn is_port(word: &str) -> bool {
 
 /// Returns the port of `PORT` or `:PORT`.
 fn port_alone(word: &str) -> Option<&str> {
-    Some(word.strip_prefix(':').unwrap_or(word)).filter(|port| is_port(port))
+    Some(word.trim_prefix(':')).filter(|port| is_port(port))
 }
 
 #[cfg(test)]

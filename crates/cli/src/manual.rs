@@ -42,7 +42,7 @@ fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
     }
     let mut more = Roff::new();
     let notes = command.get_after_long_help().or_else(|| command.get_after_help());
-    let notes = notes.map(ToString::to_string).unwrap_or_default();
+    let notes = notes.map_or_default(ToString::to_string);
     add_section(&mut more, "EXIT STATUS", &notes);
     add_environment(&mut more, command);
     add_section(&mut more, "NOTES", &notes);

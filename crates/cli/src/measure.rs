@@ -4,12 +4,12 @@ use std::io::{IsTerminal, Write};
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
+use netbelt_base::stdio;
 use serde_json::{Value, json};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::signals::{Signal, Signals};
 use super::{Failure, Output, args};
-use netbelt_base::stdio;
 
 /// How long to measure.
 #[derive(Clone, Copy, Debug, clap::Args)]
@@ -80,11 +80,12 @@ impl Period {
         let end = tokio::time::sleep(self.duration); // unlike `Instant + Duration`, `sleep` cannot overflow
         tokio::pin!(end);
         let mut tick = tokio::time::interval_at(started + Duration::from_secs(1), Duration::from_secs(1));
-        let year = Duration::from_secs(365 * 24 * 60 * 60); // a longer interval could overflow
+        let year = Duration::from_hours(8760); // a longer interval could overflow
         let row_interval = every.unwrap_or(year).min(year);
         let mut rows = tokio::time::interval_at(started + row_interval, row_interval);
         rows.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        let (mut before, mut since) = (0, started);
+        let mut before = 0;
+        let mut since = started;
         let signal = loop {
             let is_report_requested = tokio::select! {
                 () = &mut end => break None,
@@ -104,7 +105,8 @@ impl Period {
             };
             let count = done();
             let rate = (count - before) as f64 / since.elapsed().as_secs_f64();
-            (before, since) = (count, Instant::now());
+            before = count;
+            since = Instant::now();
             let seconds = started.elapsed().as_secs_f64();
             if is_report_requested {
                 let interval =
@@ -203,7 +205,9 @@ mod tests {
 
     fn histogram(values: &[u64]) -> Histogram<u64> {
         let mut histogram = Histogram::new_with_bounds(100, 120_000_000_000, 3).unwrap();
-        values.iter().for_each(|value| histogram.record(*value).unwrap());
+        for value in values {
+            histogram.record(*value).unwrap();
+        }
         histogram
     }
 

@@ -3,17 +3,15 @@
 //! A thread writes each stream. While the reader keeps up, the caller waits for that thread, so the streams keep their order, and a kill
 //! loses no line. Otherwise lines are queued, and beyond a limit dropped and counted.
 
-use netbelt_os::lock::{Condvar, Mutex};
 use std::io::{self, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use netbelt_base::{stdio, threads};
+use netbelt_os::lock::{Condvar, Mutex};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-
-use netbelt_base::stdio;
-use netbelt_base::threads;
 
 const MAX_QUEUED_BYTES: usize = 1 << 20;
 /// Limits the wait for a stream that had room, which another process can have filled first. It is shorter than an election.
@@ -43,7 +41,9 @@ struct State {
 
 /// Waits a short time for the queued lines.
 pub(super) fn finish() {
-    [&STDOUT, &STDERR].into_iter().for_each(|outlet| drop(outlet.wait(outlet.lock(), EXIT_TIMEOUT)));
+    for outlet in [&STDOUT, &STDERR] {
+        drop(outlet.wait(outlet.lock(), EXIT_TIMEOUT));
+    }
 }
 
 impl Outlet {
@@ -109,7 +109,8 @@ impl Outlet {
         loop {
             let state = self.changed.wait_while(self.lock(), |state| state.queued.is_empty());
             let mut state = state;
-            let (lines, dropped) = (std::mem::take(&mut state.queued), std::mem::take(&mut state.dropped));
+            let lines = std::mem::take(&mut state.queued);
+            let dropped = std::mem::take(&mut state.dropped);
             drop(state);
             let error = self.write_now(&lines).err();
             if dropped > 0 {
@@ -117,7 +118,8 @@ impl Outlet {
                 tracing::warn!("dropped {dropped} lines, because the reader of {name} was too slow");
             }
             let mut state = self.lock();
-            (state.is_busy, state.error) = (!state.queued.is_empty(), error);
+            state.is_busy = !state.queued.is_empty();
+            state.error = error;
             self.changed.notify_all();
         }
     }

@@ -3,11 +3,10 @@
 use std::io::{self, ErrorKind, StdoutLock, Write};
 use std::process::ExitCode;
 
+use netbelt_base::{escape, stdio};
 use serde::Serialize;
 
 use super::{Failure, Kind, journal, outlet};
-use netbelt_base::escape;
-use netbelt_base::stdio;
 
 /// Number of bytes that `Output::results` collects before it writes them.
 pub(super) const BATCH_BYTES: usize = 64 << 10;
@@ -142,7 +141,8 @@ impl Output {
 
     /// Prints the failure to stderr, and in JSON mode also to stdout. Returns the exit code.
     pub(super) fn failure(&self, tool: &str, failure: &Failure) -> ExitCode {
-        let (kind, message) = (failure.kind, &failure.to_string());
+        let kind = failure.kind;
+        let message = &failure.to_string();
         if kind != Kind::ClosedPipe && !message.is_empty() {
             let line = format!("{tool}: {}", escape::harmless(message));
             // A failure to write to stderr cannot be reported.

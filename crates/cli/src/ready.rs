@@ -1,6 +1,5 @@
 //! Reports that a server is ready: prints the `ready on` line in a single write, writes the `--ready-file`, and notifies systemd.
 
-use netbelt_os::lock::Mutex;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -15,6 +14,7 @@ use std::sync::MutexGuard;
 
 use netbelt_base::atomic_file::AtomicFile;
 use netbelt_base::helpers::timestamp;
+use netbelt_os::lock::Mutex;
 use rustix::fs::OFlags;
 use serde::Serialize;
 
@@ -112,7 +112,7 @@ fn report(
         let json = serde_json::to_string(ready).expect("a ready line is JSON");
         write_locked(file, &json).or_local(|| format!("cannot write --ready-file {}", file.display()))?;
     }
-    let metrics = metrics_addr.map(|addr| format!(" with metrics on {addr}")).unwrap_or_default();
+    let metrics = metrics_addr.map_or_default(|addr| format!(" with metrics on {addr}"));
     output.result(ready, || match &ready.id {
         Some(id) => format!("{tool} {id} ready on {}{metrics}", ready.addr),
         None => format!("{tool} ready on {}{metrics}", ready.addr),

@@ -6,11 +6,10 @@ use std::os::fd::AsFd;
 use std::sync::{Arc, Once};
 
 use console::{Term, truncate_str};
+use netbelt_base::{stdio, threads};
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
-
-use netbelt_base::{stdio, threads};
 
 /// Switches to the terminal's alternate screen and hides the cursor.
 const ENTER: &str = "\x1b[?1049h\x1b[?25l";
@@ -123,7 +122,7 @@ fn keyboard() -> io::Result<File> {
 fn ends_the_view(keys: &[u8]) -> bool {
     const CTRL_C: u8 = 3;
     const ESCAPE: u8 = 0x1b;
-    keys == [ESCAPE] || !keys.starts_with(&[ESCAPE]) && keys.iter().any(|key| matches!(*key, b'q' | CTRL_C))
+    keys == [ESCAPE] || (!keys.starts_with(&[ESCAPE]) && keys.iter().any(|key| matches!(*key, b'q' | CTRL_C)))
 }
 
 /// Installs a panic hook that restores the terminal first. Otherwise the panic message would vanish with the alternate screen.

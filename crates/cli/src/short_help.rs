@@ -54,8 +54,8 @@ pub(super) fn replace(error: clap::Error, define: impl FnOnce() -> Command, word
 fn shorten(command: Command) -> Command {
     let name = command.get_bin_name().unwrap_or(command.get_name()).to_owned();
     let usual = USUAL_OPTIONS.iter().find(|(known, _)| *known == name).map(|(_, options)| *options);
-    let examples = first_examples(&command.get_after_help().map(ToString::to_string).unwrap_or_default());
-    let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+    let examples = first_examples(&command.get_after_help().map_or_default(ToString::to_string));
+    let about = command.get_about().map_or_default(ToString::to_string);
     let is_help = command.get_name() == "help";
     let command = if is_help { command.hide(true) } else { command };
     command
@@ -74,7 +74,7 @@ fn shorten_option(arg: Arg, usual: Option<&str>) -> Arg {
         return if WELL_KNOWN_OPTIONS.contains(&long) { arg.hide(true) } else { arg };
     };
     let Some(place) = usual.split(' ').chain(["json"]).position(|name| name == long) else { return arg.hide(true) };
-    let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+    let help = arg.get_help().map_or_default(ToString::to_string);
     let (text, default) = help.split_at(help.find(" [default: ").unwrap_or(help.len()));
     let help = format!("{}{default}", first_clauses(text, OPTION_WIDTH));
     arg.help(help).hide_env(true).help_heading(None).display_order(place)
@@ -92,7 +92,8 @@ fn first_examples(notes: &str) -> String {
     let Some(examples) = notes.split("\n\n").find(|paragraph| paragraph.starts_with("Example")) else {
         return String::new();
     };
-    let (mut text, mut left) = (String::new(), 1 + EXAMPLES);
+    let mut text = String::new();
+    let mut left = 1 + EXAMPLES;
     for line in examples.lines() {
         text.extend([line, "\n"]);
         left -= usize::from(!line.ends_with(['\\', '|']) && !line.trim_start().starts_with('#'));

@@ -7,7 +7,9 @@ use clap::{Arg, Command};
 /// Moves the name of a subcommand before the options that precede it, if the subcommand takes them all. clap rejects any option before a
 /// subcommand that replaces the options of its parent, even a global one.
 pub(super) fn move_to_front(root: &Command, mut words: Vec<OsString>) -> Vec<OsString> {
-    let (mut command, mut start, mut globals) = (root, 1, Vec::new());
+    let mut command = root;
+    let mut start = 1;
+    let mut globals = Vec::new();
     while command.has_subcommands() {
         let known: Vec<_> = command.get_arguments().chain(globals.iter().copied()).collect();
         let (count, options) = leading_options(&known, words.get(start..).unwrap_or_default());
@@ -21,14 +23,16 @@ pub(super) fn move_to_front(root: &Command, mut words: Vec<OsString>) -> Vec<OsS
             start += count;
         }
         globals.extend(command.get_arguments().filter(|option| option.is_global_set()));
-        (command, start) = (inner, start + 1);
+        command = inner;
+        start += 1;
     }
     words
 }
 
 /// Returns the number of leading `words` that are `known` options or their values, and these options.
 pub(super) fn leading_options<'a>(known: &[&'a Arg], words: &[OsString]) -> (usize, Vec<&'a Arg>) {
-    let (mut count, mut options) = (0, Vec::new());
+    let mut count = 0;
+    let mut options = Vec::new();
     while let Some(word) = words.get(count).map(|word| word.to_string_lossy()) {
         let takes_value = |option: &Arg| option.get_action().takes_values();
         if let Some(long) = word.strip_prefix("--") {

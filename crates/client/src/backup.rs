@@ -5,6 +5,10 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use netbelt_base::atomic_file::AtomicFile;
+use netbelt_base::threads;
+use netbelt_wire::backup::{Part, Reader, key_count};
+use netbelt_wire::defaults::{RECONNECT, STATUS_TIMEOUT};
 use tokio::time::Instant;
 
 use crate::backup_file::{is_other_file, may_have_keys};
@@ -13,10 +17,6 @@ use crate::http::connection::{ClientError, Stream};
 use crate::http::{LAST, THROUGH};
 use crate::request::{has_time_for_round, may_pass_soon, timeout_parameter};
 use crate::{Client, Error, Transfer};
-use netbelt_base::atomic_file::AtomicFile;
-use netbelt_base::threads;
-use netbelt_wire::backup::{Part, Reader, key_count};
-use netbelt_wire::defaults::{RECONNECT, STATUS_TIMEOUT};
 
 /// How often a backup that cannot be resumed starts again.
 const MAX_RESTARTS: u32 = 3;
@@ -119,7 +119,9 @@ impl Client {
             nodes.push((status.and_then(|status| status.last_entry()), node));
         }
         nodes.sort_by_key(|(newest, _)| Reverse(*newest));
-        let (mut last, mut may_pass, end) = (None, false, Instant::now() + self.timeout);
+        let mut last = None;
+        let mut may_pass = false;
+        let end = Instant::now() + self.timeout;
         for (turn, (_, node)) in nodes.iter().cycle().enumerate() {
             if turn % nodes.len() == 0 && turn > 0 {
                 if !(std::mem::take(&mut may_pass) && has_time_for_round(end, self.timeout)) {

@@ -20,7 +20,9 @@ pub fn may_have_keys(path: &Path) -> bool {
 
 /// Returns `None` unless the file is an intact backup without keys.
 fn check_empty(mut file: File) -> Option<()> {
-    let (mut reader, mut buffer, mut has_chunk) = (Reader::default(), vec![0; 64 << 10], false);
+    let mut reader = Reader::default();
+    let mut buffer = vec![0; 64 << 10];
+    let mut has_chunk = false;
     loop {
         match reader.next_part().ok()? {
             Some(Part::Chunk(chunk)) if !has_chunk => {

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::Method;
+use netbelt_base::backoff::Backoff;
+use netbelt_wire::defaults::{MAX_LIST_LIMIT, RECONNECT};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -15,8 +17,6 @@ use crate::binary::{bytes, field};
 use crate::queue::Queue;
 use crate::request::{Request, parse};
 use crate::{Client, Error};
-use netbelt_base::backoff::Backoff;
-use netbelt_wire::defaults::{MAX_LIST_LIMIT, RECONNECT};
 
 /// Two renewals can fail before the lease ends.
 const RENEWALS_PER_TTL: u32 = 3;
@@ -40,7 +40,7 @@ impl FromStr for LeaseId {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let is_hex = text.len() <= 16 && text.bytes().all(|digit| digit.is_ascii_hexdigit());
-        let id = u64::from_str_radix(text, 16).ok().filter(|_| is_hex).and_then(NonZeroU64::new);
+        let id = if is_hex { u64::from_str_radix(text, 16).ok().and_then(NonZeroU64::new) } else { None };
         id.map(Self).ok_or_else(|| "the id of a lease has up to 16 hex digits, and is not 0".to_owned())
     }
 }
@@ -80,7 +80,8 @@ impl TryFrom<Value> for Lease {
     fn try_from(json: Value) -> Result<Self, String> {
         let duration = |name| field(&json, name).map(Duration::from_millis);
         let keys = json["keys"].as_array().into_iter().flatten().map(|entry| bytes(entry, "key"));
-        let (id, keys) = (field(&json, "lease")?, keys.collect::<Result<_, _>>()?);
+        let id = field(&json, "lease")?;
+        let keys = keys.collect::<Result<_, _>>()?;
         Ok(Self { id, ttl: duration("ttl_ms")?, remaining: duration("remaining_ms")?, keys })
     }
 }
@@ -133,7 +134,8 @@ impl Client {
             leases: Vec<Lease>,
             next: Option<LeaseId>,
         }
-        let (mut leases, mut after) = (Vec::new(), String::new());
+        let mut leases = Vec::new();
+        let mut after = String::new();
         loop {
             let request = Request::new(Method::GET, format!("/leases?limit={MAX_LIST_LIMIT}{after}"));
             let page: Page = parse(&self.read(request).await?, "the leases")?;
@@ -151,7 +153,8 @@ impl Renewals {
         if let Some(due) = self.due {
             tokio::time::sleep_until(due).await;
         }
-        let (mut backoff, mut has_warned) = (Backoff::new(RECONNECT), false);
+        let mut backoff = Backoff::new(RECONNECT);
+        let mut has_warned = false;
         loop {
             let sent = Instant::now();
             match self.client.keep_alive(self.id).await {

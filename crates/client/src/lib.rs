@@ -70,7 +70,6 @@ mod txn;
 pub mod view;
 mod watch;
 
-use netbelt_os::lock::Mutex;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -87,6 +86,7 @@ pub use lease::{Lease, LeaseId, Renewals};
 pub use lock::{Contender, Lock, LockOptions};
 #[doc(hidden)]
 pub use name::ClientName;
+use netbelt_os::lock::Mutex;
 use netbelt_wire::defaults::{REQUEST_TIMEOUT, STATUS_TIMEOUT};
 #[doc(hidden)]
 pub use request::Request;

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use hyper::Method;
 use hyper::body::Bytes;
+use netbelt_wire::defaults::RECONNECT;
 use tokio::time::sleep;
 
 use crate::Client;
 use crate::http::connection::{ClientError, Response, timed_out, transmission_time};
 use crate::http::pool::SMALL_BODY;
-use netbelt_wire::defaults::RECONNECT;
 
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(3);
 

@@ -12,18 +12,17 @@ use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::Path;
-
 use std::time::Duration;
 
+use netbelt_base::file_lock::LockedFile;
+use netbelt_base::helpers::{nanoseconds, unix_time};
+use netbelt_wire::defaults::MAX_CLIENT_BYTES;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::http::connection::Response;
 use crate::request::{Request, is_idempotency_key_rejected};
 use crate::{Client, Error};
-use netbelt_base::file_lock::LockedFile;
-use netbelt_base::helpers::{nanoseconds, unix_time};
-use netbelt_wire::defaults::MAX_CLIENT_BYTES;
 
 /// Maximum number of client names in a state directory. Each concurrent write uses one.
 const MAX_KEPT_NAMES: usize = 256;
@@ -59,7 +58,9 @@ impl ClientName {
         let named = format!("{}:{}", self.name, self.last_number);
         // Save the client name for later runs only if it has the `;since=VERSION` suffix. Without the suffix, the cluster could evict the
         // name and later mistake it for a new one.
-        if let Some(file) = self.file.as_ref().filter(|_| self.name.contains(SINCE)) {
+        if self.name.contains(SINCE)
+            && let Some(file) = self.file.as_ref()
+        {
             // Failing to save the number is harmless, because the next run takes a higher number from the clock.
             let line = format!("{named}\n");
             let kept = file.write_all_at(line.as_bytes(), 0).and_then(|()| file.set_len(line.len() as u64));
@@ -115,8 +116,9 @@ impl Client {
         let random = getrandom::u64().map_err(|error| Error::Entropy(io::Error::other(error)))?;
         // A cluster evicts old client names, and must distinguish a new name from an evicted one. So each name ends with the current
         // version of the key-value store, which shows the cluster when the name was created.
-        let since = shared_version(self).await.map(|version| format!("{SINCE}{version}")).unwrap_or_default();
-        (name.name, name.last_number) = (format!("{PREFIX}{random:016x}{since}"), 0);
+        let since = shared_version(self).await.map_or_default(|version| format!("{SINCE}{version}"));
+        name.name = format!("{PREFIX}{random:016x}{since}");
+        name.last_number = 0;
         Ok(())
     }
 }
@@ -139,7 +141,7 @@ fn read_stored_name(file: &File) -> Option<(String, u64)> {
     let is_whole =
         name.starts_with(PREFIX) && name.len() <= MAX_CLIENT_BYTES && name.bytes().all(|b| b.is_ascii_graphic());
     let last = last.parse().ok().filter(|last| *last < u64::MAX);
-    last.filter(|_| is_whole).map(|last| (name.to_owned(), last))
+    if is_whole { last.map(|last| (name.to_owned(), last)) } else { None }
 }
 
 /// Like [`store_version`], but concurrent callers share one request, so that a burst of first writes does not ask each node once per write.
@@ -207,7 +209,8 @@ mod tests {
         let mut name = ClientName { name: "n".to_owned(), last_number: u64::MAX / 2, file: None };
         assert_eq!(name.next_key(), format!("n:{}", u64::MAX / 2 + 1));
         let mut name = ClientName { name: "n".to_owned(), last_number: 0, file: None };
-        let (first, second) = (name.next_key(), name.next_key());
+        let first = name.next_key();
+        let second = name.next_key();
         assert!(first < second && *first > *"n:1700000000000000000", "{first} {second}");
     }
 }

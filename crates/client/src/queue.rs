@@ -37,7 +37,8 @@ impl Queues {
         if let Ok(slot) = slots.try_acquire() {
             return Ok((slot, timeout));
         }
-        let (start, longest) = (Instant::now(), timeout / 2);
+        let start = Instant::now();
+        let longest = timeout / 2;
         match (tokio::time::timeout(longest, slots.acquire()).await, start.elapsed()) {
             // A busy runtime can deliver the slot long after the limit.
             (Ok(Ok(slot)), waited) if waited <= longest => Ok((slot, timeout.saturating_sub(waited))),

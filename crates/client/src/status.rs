@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
+use netbelt_wire::quorum::majority;
 use serde_json::Value;
 use tokio::task::JoinSet;
 
@@ -12,7 +13,6 @@ use crate::documents::{
     Transfer, read,
 };
 use crate::{Client, Error, Request};
-use netbelt_wire::quorum::majority;
 
 #[doc(hidden)]
 pub const RAFT: &str = "raft-node";
@@ -102,21 +102,23 @@ impl Status {
         let program = programs.into_iter().find_map(|(field, program)| json.get(field).map(|_| program));
         // A field that several programs report has one name, so any of their documents reads it.
         let TimedStatus::<RaftStatus> { status: raft, leader_for_ms, election_reason, last_fsync_us } = read(&json);
-        let (replica, bully): (ReplicaStatus, BullyStatus) = (read(&json), read(&json));
+        let replica: ReplicaStatus = read(&json);
+        let bully: BullyStatus = read(&json);
         let quorum_size = quorum_size(&raft, &replica, &bully);
         let failover_size = quorum_size.max(sync_election_size(&replica));
         let peers = match program {
             Some("bully-elect") => bully.peers.into_iter().map(Member::of_bully).collect(),
             _ => replica.peers.iter().map(|peer| Member::of_replica(peer, &replica)).collect(),
         };
-        let (standing, health) = (replica.standing, raft.health);
+        let standing = replica.standing;
+        let health = raft.health;
         let leader = standing.leader_id.map(String::from);
         let members: Vec<_> = raft.members.into_iter().map(Member::of_raft).collect();
         let leading = members.iter().find(|member| leader.is_some() && member.id == leader);
         let only_lacks_leader = health.code == Some(HealthCode::NoLeader);
         Self {
             program,
-            id: standing.node_id.map(String::from).unwrap_or_default(),
+            id: standing.node_id.map_or_default(String::from),
             cluster_id: raft.cluster_id,
             role: standing.role,
             term: standing.term,
@@ -193,7 +195,8 @@ impl Member {
         let ReplicaPeer { connected: is_connected, alive: is_alive, round_trip_ms, transfer, .. } = *peer;
         let lag = status.lag.iter().find(|lag| Some(&lag.id) == peer.id.as_ref()).and_then(|lag| lag.entries);
         let match_index = status.last_offset.zip(lag).map(|(last, lag)| last.saturating_sub(lag));
-        let (id, addr) = (peer.id.clone(), peer.addr.clone());
+        let id = peer.id.clone();
+        let addr = peer.addr.clone();
         Self { id, addr, is_voter: true, is_connected, is_alive, match_index, round_trip_ms, transfer }
     }
 
@@ -231,7 +234,9 @@ impl Client {
 
     /// Requests the status of the client's nodes concurrently, and of the further members that they report.
     pub async fn statuses(&self) -> Statuses {
-        let (mut statuses, mut requested, mut answers) = (Statuses::new(), BTreeSet::new(), JoinSet::new());
+        let mut statuses = Statuses::new();
+        let mut requested = BTreeSet::new();
+        let mut answers = JoinSet::new();
         let mut pending = self.nodes.clone();
         loop {
             for addr in pending.drain(..).filter(|addr| requested.insert(addr.clone())) {
@@ -248,11 +253,12 @@ impl Client {
     /// Like `status`, but accepts the response of any program.
     pub(super) async fn any_status(&self, addr: &str, timeout: Duration) -> Result<Status, Error> {
         let response = self.ask(addr, &Request::new(Method::GET, "/status"), timeout).await?;
-        let (status, body) = (response.status, response.json());
+        let status = response.status;
+        let body = response.json();
         if status == StatusCode::OK {
             return Ok(Status::from_json(body));
         }
-        let reason = body["error"].as_str().map(|reason| format!(": {reason}")).unwrap_or_default();
+        let reason = body["error"].as_str().map_or_default(|reason| format!(": {reason}"));
         Err(Error::NoStatus(status.as_u16(), format!("{addr} answered with status {status}{reason}")))
     }
 }

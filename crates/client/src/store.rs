@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::{Method, StatusCode};
+use netbelt_wire::defaults::MAX_LIST_LIMIT;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::{Value, json};
 
@@ -12,7 +13,6 @@ use crate::http::connection::Response;
 use crate::lease::{LeaseId, ttl_text};
 use crate::request::{Request, encoded, parse};
 use crate::{Client, Error};
-use netbelt_wire::defaults::MAX_LIST_LIMIT;
 
 /// How often a listing starts before it fails because its version leaves the history.
 const LIST_ATTEMPTS: usize = 3;
@@ -334,12 +334,13 @@ impl Client {
 }
 
 fn page_request(prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Request {
-    let after = after.map(|after| format!("&after={}", encoded(after))).unwrap_or_default();
+    let after = after.map_or_default(|after| format!("&after={}", encoded(after)));
     Request::new(Method::GET, format!("/kv?prefix={}&limit={limit}{after}", encoded(prefix)))
 }
 
 fn put_request(key: &[u8], value: &[u8], condition: Condition<'_>, lifetime: Lifetime) -> Request {
-    let (mut body, mut header) = (lifetime.put(key, value), None);
+    let mut body = lifetime.put(key, value);
+    let mut header = None;
     match condition {
         Condition::Always => {}
         Condition::Absent => body["if_value"] = Value::Null,

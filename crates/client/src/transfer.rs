@@ -4,13 +4,13 @@ use std::io::ErrorKind;
 
 use bytes::Bytes;
 use hyper::StatusCode;
+use netbelt_wire::defaults::{CLIENT_STALL, RECONNECT};
 use tokio::time::{Instant, sleep};
 
 use crate::Client;
 use crate::http::connection::{ClientError, Stream};
 use crate::http::{RESUME_TIME, TRANSFER};
 use crate::request::encoded;
-use netbelt_wire::defaults::{CLIENT_STALL, RECONNECT};
 
 #[doc(hidden)]
 #[derive(Debug)]
@@ -58,7 +58,8 @@ impl Transfer {
         let id = self.stream.headers.get(TRANSFER)?.clone();
         let path = format!("{}?resume={}&offset={}", self.route, encoded(&id), self.offset);
         let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + RESUME_TIME);
-        let (client, node) = (&self.client, &self.node);
+        let client = &self.client;
+        let node = &self.node;
         while Instant::now() < deadline {
             sleep(*RECONNECT.end()).await;
             match async { client.connect(node).await?.open(&path, &[], CLIENT_STALL).await }.await {

@@ -3,9 +3,8 @@
 use std::io;
 
 use bytes::Bytes;
-use tokio::sync::{mpsc, oneshot};
-
 use netbelt_base::threads;
+use tokio::sync::{mpsc, oneshot};
 
 /// Number of reads that may wait for the thread.
 const QUEUE: usize = 16;

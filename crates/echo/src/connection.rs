@@ -10,6 +10,9 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
+use netbelt_os::splice::{self, Lost, Passed};
+use netbelt_wire::defaults::{ECHO_READ, MAX_HELD};
+use netbelt_wire::frame::{FrameError, Framing, Scanner};
 use rustix::io::ioctl_fionread;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
@@ -17,9 +20,6 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 
 use super::registry::Watched;
-use netbelt_os::splice::{self, Lost, Passed};
-use netbelt_wire::defaults::{ECHO_READ, MAX_HELD};
-use netbelt_wire::frame::{FrameError, Framing, Scanner};
 
 /// Maximum time to wait for a connection to end cleanly before it is dropped.
 pub(super) const LINGER: Duration = Duration::from_secs(1);

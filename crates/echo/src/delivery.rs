@@ -4,9 +4,8 @@
 use std::io;
 use std::time::Duration;
 
-use tokio::net::TcpStream;
-
 use netbelt_os::tcp::is_pending;
+use tokio::net::TcpStream;
 
 /// The kernel has no notification for acknowledgements.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(5);

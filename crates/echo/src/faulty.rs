@@ -4,12 +4,12 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use netbelt_base::codec::{FrameCodec, Framing};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use tokio::time::Instant;
 
 use super::connection::ConnectionError;
-use netbelt_base::codec::{FrameCodec, Framing};
 
 /// With a limit of bandwidth, one read takes the data of this time.
 const PACE_STEP: Duration = Duration::from_millis(10);

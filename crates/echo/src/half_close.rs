@@ -71,7 +71,9 @@ mod tests {
         ] {
             for size in [1, 3, usize::MAX] {
                 let mut line = FirstLine::default();
-                sent.as_bytes().chunks(size).for_each(|chunk| line.push(chunk));
+                for chunk in sent.as_bytes().chunks(size) {
+                    line.push(chunk);
+                }
                 assert_eq!(line.required_silence(received), wanted, "{sent}");
             }
         }

@@ -7,14 +7,13 @@ use std::os::unix::fs::FileExt;
 
 use bytes::{Bytes, BytesMut};
 use netbelt_base::line_reader::{Line, LineReader};
-use netbelt_base::stdio;
+use netbelt_base::{stdio, threads};
+use netbelt_wire::defaults::ECHO_READ;
+use netbelt_wire::frame::Framing;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 
 use super::half_close::MAX_FIRST_LINE;
-use netbelt_base::threads;
-use netbelt_wire::defaults::ECHO_READ;
-use netbelt_wire::frame::Framing;
 
 /// Number of chunks that are read ahead of the network.
 const STDIN_QUEUE: usize = 4;
@@ -71,7 +70,8 @@ pub(crate) enum InputError {
 /// Starts a thread that reads stdin to its end. With length framing, each line becomes a frame. Otherwise the data is queued unchanged.
 /// `is_opaque` is true if the client need not see the data.
 pub(crate) fn start(framing: Framing, max_frame: usize, is_opaque: bool) -> Result<Input, InputError> {
-    let ((messages, queue), (fail, failed)) = (mpsc::channel(STDIN_QUEUE), oneshot::channel());
+    let (messages, queue) = mpsc::channel(STDIN_QUEUE);
+    let (fail, failed) = oneshot::channel();
     let (holds_thread, held) = oneshot::channel();
     let head = is_opaque.then_some(holds_thread).and_then(Head::of_stdin);
     threads::spawn("stdin", move || {

@@ -8,13 +8,13 @@ use std::io::{self, ErrorKind};
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use netbelt_wire::defaults::ECHO_READ;
 use tokio::io::AsyncReadExt;
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::time::Instant;
 
 use super::connection::{self, ConnectionError, Done};
 use super::registry::Watched;
-use netbelt_wire::defaults::ECHO_READ;
 
 pub(super) const SEND: &[u8] = b"tcp-echo bench: send\n";
 pub(super) const COUNT: &[u8] = b"tcp-echo bench: sink\n";
@@ -78,7 +78,8 @@ async fn send(watched: &Watched) -> io::Result<()> {
 
 async fn count(input: &mut OwnedReadHalf, watched: &Watched) -> io::Result<()> {
     connection::send(watched, ACCEPTED).await?;
-    let (before, mut next) = (watched.read(), Instant::now());
+    let before = watched.read();
+    let mut next = Instant::now();
     while connection::discard(input, watched).await? > 0 {
         let now = Instant::now();
         if now >= next {

@@ -4,13 +4,13 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use netbelt_base::address::ResolveError;
+use netbelt_base::tcp::{self, ConnectError};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
 use super::route::Route;
-use netbelt_base::address::ResolveError;
-use netbelt_base::tcp::{self, ConnectError};
 
 /// Limits for reading a response. Its body is read only because servers log an early close as an error.
 const MAX_RESPONSE: u64 = 1 << 20;

@@ -10,6 +10,8 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use netbelt_os::splice::{self, Lost, Passed};
+use netbelt_wire::defaults::MAX_HELD;
 use rustix::io::ioctl_fionread;
 use tokio::io::{AsyncRead, Interest, ReadBuf};
 use tokio::net::TcpStream;
@@ -22,8 +24,6 @@ use super::connection::{ConnectionError, Done, SCRATCH, Share, try_write};
 use super::delivery;
 use super::faulty::{Cutoff, Delay, Filter, Pace};
 use super::registry::Watched;
-use netbelt_os::splice::{self, Lost, Passed};
-use netbelt_wire::defaults::MAX_HELD;
 
 /// Limits of one read. Connections read less as their buffers fill, but never so little that they stall.
 const MIN_READ: usize = 4 << 10;
@@ -202,8 +202,10 @@ impl<'a> Pump<'a> {
     /// Switches the faults. That releases the data that they hold, and restarts the count of the cutoff.
     fn set_faulty(&mut self, is_on: bool) {
         self.is_faulty = is_on;
-        self.cutoff = self.stages.cutoff.filter(|_| is_on);
-        self.queue.iter_mut().for_each(|chunk| chunk.delay = Duration::ZERO);
+        self.cutoff = if is_on { self.stages.cutoff } else { None };
+        for chunk in &mut self.queue {
+            chunk.delay = Duration::ZERO;
+        }
     }
 
     fn has_delay(&self) -> bool {
@@ -211,7 +213,7 @@ impl<'a> Pump<'a> {
     }
 
     fn pace(&self) -> Option<&Pace> {
-        self.stages.pace.as_ref().filter(|_| self.is_faulty)
+        if self.is_faulty { self.stages.pace.as_ref() } else { None }
     }
 
     fn output(&self) -> &'a TcpStream {
@@ -235,9 +237,9 @@ impl<'a> Pump<'a> {
     /// A delay must hold all data that is in flight. Its queue may grow to a third of the free memory, so that others always find some.
     fn has_room(&self) -> bool {
         self.queue.is_empty()
-            || self.has_delay()
+            || (self.has_delay()
                 && self.cutoff.is_none_or(|cutoff| cutoff.after > 0)
-                && self.queued_bytes < MAX_HELD.saturating_sub(self.share.total()) / 3
+                && self.queued_bytes < MAX_HELD.saturating_sub(self.share.total()) / 3)
     }
 
     fn read_size(&self) -> usize {
@@ -291,7 +293,9 @@ impl<'a> Pump<'a> {
             Input::Data(bytes) => {
                 let read = bytes.len();
                 self.count(read, 0);
-                if let Some(capture) = self.stages.capture.filter(|_| read > 0) {
+                if read > 0
+                    && let Some(capture) = self.stages.capture
+                {
                     self.store(capture.put(self.client.number(), bytes.clone())).await?;
                 }
                 match self.stages.filter.as_mut().map(|filter| filter.apply(&bytes, self.is_faulty)).transpose()? {
@@ -301,7 +305,9 @@ impl<'a> Pump<'a> {
                 read
             }
         };
-        if let Some(pace) = self.stages.pace.as_mut().filter(|_| self.is_faulty) {
+        if self.is_faulty
+            && let Some(pace) = self.stages.pace.as_mut()
+        {
             pace.count(read);
         }
         // The queue limits itself by reading less. An incomplete frame cannot.

@@ -3,13 +3,13 @@
 //! A periodic check shuts down each connection that has transferred no data for too long, so connections need no timers of their own. The
 //! check catches clients that send nothing, send half a frame, or do not read.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::net::Shutdown;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use netbelt_os::lock::Mutex;
 use netbelt_os::tcp::{self, Reset};
 use socket2::SockRef;
 use tokio::net::TcpStream;
@@ -241,13 +241,17 @@ impl Registry {
     /// Asks the task of each connection to process the data that has arrived and then exit.
     pub fn stop(&self) {
         self.closing.store(true, Ordering::SeqCst);
-        self.open.lock().values().for_each(|watched| watched.ask_to_stop());
+        for watched in self.open.lock().values() {
+            watched.ask_to_stop();
+        }
     }
 
     /// Shuts down all connections, even if data is still in flight.
     pub fn close_all(&self) {
         self.is_cut.store(true, Ordering::SeqCst);
-        self.open.lock().values().for_each(|watched| watched.shut(self.resets));
+        for watched in self.open.lock().values() {
+            watched.shut(self.resets);
+        }
     }
 
     /// Returns true if [`Registry::close_all`] has been called.

@@ -11,6 +11,8 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use netbelt_base::address::resolve;
+use netbelt_base::tcp::{self, ConnectError};
 use rustix::io::ioctl_fionread;
 use socket2::SockRef;
 use tokio::io::Interest;
@@ -22,8 +24,6 @@ use super::delivery;
 use super::pump::{Direction, Pump, PumpError, Stages};
 use super::registry::Watched;
 use super::route::Route;
-use netbelt_base::address::resolve;
-use netbelt_base::tcp::{self, ConnectError};
 
 /// After one side has failed, its remaining data is dropped if the other side takes none for this time.
 const STALL: Duration = Duration::from_secs(5);
@@ -68,7 +68,7 @@ pub(crate) fn leads_to(targets: &[SocketAddr], own: SocketAddr) -> bool {
             IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
             ip => ip,
         };
-        ip == own_ip || own_ip.is_unspecified() && ip.is_loopback() && (own_ip.is_ipv6() || ip.is_ipv4())
+        ip == own_ip || (own_ip.is_unspecified() && ip.is_loopback() && (own_ip.is_ipv6() || ip.is_ipv4()))
     })
 }
 

@@ -1,15 +1,13 @@
 //! Connects and listens over TCP or over a Unix socket.
 
-use std::fmt;
-use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
-
-use tokio::net::{TcpListener, TcpStream};
+use std::{fmt, io};
 
 use netbelt_base::tcp::{self, Listen};
 use netbelt_base::unix;
+use tokio::net::{TcpListener, TcpStream};
 
 /// The address and socket options with which a client connects to its server.
 #[derive(Clone, Debug)]

@@ -6,11 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 
+use netbelt_base::threads;
 use tokio::net::TcpStream;
 use tokio::runtime::{Handle, Runtime};
 use tokio_util::sync::CancellationToken;
-
-use netbelt_base::threads;
 
 /// A runtime has descriptors for epoll, its waker and signal handling.
 pub(crate) const FILES_PER_WORKER: usize = 4;

@@ -2,11 +2,12 @@
 
 use std::sync::atomic::AtomicU64;
 
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
-use prometheus_client::{collector::Collector, encoding::DescriptorEncoder, encoding::EncodeMetric};
 
 use crate::net::writer::DiskMetrics;
 

@@ -2,12 +2,13 @@
 
 #![expect(clippy::disallowed_methods, reason = "the kernel and the thread wait in real time")]
 
-use crate::lock::Mutex;
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 use std::{io, thread};
+
+use crate::lock::Mutex;
 
 type Alarm = (Instant, Waker);
 

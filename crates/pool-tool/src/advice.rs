@@ -6,15 +6,15 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::Path;
 
 use clap::Parser;
-
-use super::Args;
-use super::options::Options;
 use netbelt_base::quote;
 use netbelt_cli::{Failure, Tool};
 use netbelt_pool::cure::{Curable, Cure};
 use netbelt_pool::inputs;
 use netbelt_pool::refusal::Refusal;
 use netbelt_pool::runner::feed;
+
+use super::Args;
+use super::options::Options;
 
 /// A longer command line, such as one with `::: *.png`, would hide the message.
 const MAX_SHOWN_BYTES: usize = 2048;
@@ -44,7 +44,7 @@ impl CommandLine {
             if !is_valid(&words) {
                 continue;
             }
-            let mut filter = cure.filter.map(|filter| format!("{filter} | ")).unwrap_or_default();
+            let mut filter = cure.filter.map_or_default(|filter| format!("{filter} | "));
             // With `-a FILE`, the pool would ignore the filter's output.
             if let (Some(program), Some(list)) = (cure.filter, &self.list) {
                 let Some(piped) = with_list_on_stdin(&words, list.as_bytes()) else { continue };

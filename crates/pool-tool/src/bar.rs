@@ -6,7 +6,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
-
 use netbelt_pool::runner::job::Work;
 
 /// Creates the progress bar, initially hidden. Until the total is known, the bar shows the number of jobs read so far.

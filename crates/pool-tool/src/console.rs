@@ -4,12 +4,11 @@ use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use tokio::sync::Notify;
-
 use netbelt_base::escape::harmless;
 use netbelt_base::stdio;
 use netbelt_cli::events::Events;
 use netbelt_cli::journal;
+use tokio::sync::Notify;
 
 #[derive(Default)]
 pub(super) struct Console {

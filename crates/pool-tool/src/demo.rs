@@ -3,14 +3,13 @@
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
-use serde_json::json;
-use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
-
 use netbelt_cli::signals::{Signal, Signals};
 use netbelt_cli::{Failure, Kind, OrFail, Output};
 use netbelt_pool::Pool;
 use netbelt_pool::runner::workers::number as workers;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 
 /// Options of `worker-pool demo`.
 #[derive(Clone, Debug, clap::Args)]
@@ -54,13 +53,15 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
             }
         }
     });
-    let (mut done, mut signal) = (0_u64, None);
+    let mut done = 0_u64;
+    let mut signal = None;
     loop {
         tokio::select! {
             result = results.next() => {
                 let Some(result) = result else { break };
                 done += 1;
-                let (worker, (job, doubled, took)) = (result.worker, result.result);
+                let worker = result.worker;
+                let (job, doubled, took) = result.result;
                 let ms = took.as_millis() as u64;
                 let event = json!({
                     "event": "job", "job": job, "worker": worker, "status": "ok", "result": doubled, "ms": ms,
@@ -82,7 +83,8 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
     }
     feeder.abort();
     let seconds = started.elapsed().as_secs_f64();
-    let (workers, interrupted) = (options.workers, signal.is_some());
+    let workers = options.workers;
+    let interrupted = signal.is_some();
     let event = json!({
         "event": "summary", "jobs": done, "workers": workers, "ok": done, "seconds": seconds, "interrupted": interrupted,
     });

@@ -7,10 +7,8 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use netbelt_base::ssh::{Error, Program};
-
-use super::console::Console;
 use netbelt_base::escape::harmless;
+use netbelt_base::ssh::{Error, Program};
 use netbelt_base::text;
 use netbelt_cli::{Failure, Kind, OrFail};
 use netbelt_pool::cure::{Curable, Cure};
@@ -20,6 +18,8 @@ use netbelt_pool::remote::hosts::{HostOptions, Login};
 use netbelt_pool::remote::messages::{Base64, Setup};
 use netbelt_pool::runner::workers::Concurrency;
 use netbelt_wire::defaults::MAX_WORKERS;
+
+use super::console::Console;
 
 const MAX_FILE_BYTES: usize = 1 << 20;
 
@@ -145,7 +145,7 @@ fn login(text: &str) -> Result<Login, String> {
     if name.starts_with('-') || name.contains(|letter: char| letter.is_whitespace() || letter.is_control()) {
         return Err("a host cannot begin with - or contain blanks: put options for ssh into ~/.ssh/config".to_owned());
     }
-    let bare = name.strip_prefix("ssh://").unwrap_or(name);
+    let bare = name.trim_prefix("ssh://");
     if bare.is_empty() || bare.contains('/') {
         return Err("it must be HOST or HOST/JOBS, such as web1 or ada@web1/8".to_owned());
     }

@@ -1,6 +1,5 @@
 //! Implements `--results`, which stores the output of each job in files with the names that GNU parallel uses.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
@@ -10,17 +9,17 @@ use std::path::{self, Component, Path, PathBuf};
 use std::sync::MutexGuard;
 
 use anyhow::{Context, bail};
-
 use netbelt_base::files;
 use netbelt_cli::{Failure, OrFail};
+use netbelt_os::lock::Mutex;
 use netbelt_pool::capture::{Error, Outlet, Outlets};
 use netbelt_pool::placeholders::Syntax;
 use netbelt_pool::refusal::Refusal;
+use netbelt_pool::runner::job::Finished;
 use netbelt_pool::template::{Passing, Template};
 
 use super::spelling::Spellings;
 use super::text::TextFormat;
-use netbelt_pool::runner::job::Finished;
 
 /// The length limit of a file name on Linux.
 const MAX_NAME: usize = 255;
@@ -164,7 +163,8 @@ impl ResultFiles {
 
     /// Returns `usual`, unless the disk has a part of that path in another spelling.
     fn choose_place(&self, job: &Finished, usual: Place, spellings: &mut Spellings) -> io::Result<Place> {
-        let (fixed, job) = (self.fixed_components(job, &usual.path), job.number);
+        let fixed = self.fixed_components(job, &usual.path);
+        let job = job.number;
         if let Some(place) = self.diverted.lock().get(&job) {
             return Ok(place.clone());
         }

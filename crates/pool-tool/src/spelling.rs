@@ -62,7 +62,7 @@ impl Spellings {
         let exists = |name: &OsStr| dir.join(name).symlink_metadata().is_ok();
         let minds_case = || !exists(&name.to_ascii_uppercase()) || !exists(&name.to_ascii_lowercase());
         if !exists(name)
-            || name.is_ascii() && minds_case()
+            || (name.is_ascii() && minds_case())
             || self.listings.get(dir).is_some_and(|listing| listing.contains(name))
         {
             return Ok(false);
@@ -96,7 +96,8 @@ mod tests {
 
     #[test]
     fn two_forms_get_different_hashes_only_on_a_disk_that_alters_names() {
-        let (dir, mut spellings) = (tempfile::tempdir().unwrap(), Spellings::default());
+        let dir = tempfile::tempdir().unwrap();
+        let mut spellings = Spellings::default();
         assert!(!probe_form(dir.path()).unwrap());
         assert_eq!(fs::read_dir(&dir).unwrap().count(), 0);
         spellings.altering.insert(dir.path().metadata().unwrap().dev(), true);

@@ -21,7 +21,7 @@ pub(super) fn tip(option: &str) -> String {
         "o" | "opentty" => "--tty",
         other => return other_tip(other).to_owned(),
     };
-    let example = with_option_replaced(option, ours).map(|line| format!(", as in {line}")).unwrap_or_default();
+    let example = with_option_replaced(option, ours).map_or_default(|line| format!(", as in {line}"));
     format!("this option is not supported: use {ours}{example}")
 }
 

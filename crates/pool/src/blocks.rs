@@ -168,7 +168,9 @@ fn try_concat(parts: &[&[u8]]) -> io::Result<Vec<u8>> {
     let length = parts.iter().map(|part| part.len()).sum();
     let mut joined = Vec::new();
     joined.try_reserve_exact(length).map_err(|_| out_of_memory(length))?;
-    parts.iter().for_each(|part| joined.extend_from_slice(part));
+    for part in parts {
+        joined.extend_from_slice(part);
+    }
     Ok(joined)
 }
 
@@ -225,7 +227,8 @@ mod tests {
     use super::*;
 
     fn cut(bytes: usize, records: usize, lines: usize) -> Cut {
-        let (bytes, lines) = (NonZeroUsize::new(bytes).unwrap(), NonZeroUsize::new(lines).unwrap());
+        let bytes = NonZeroUsize::new(bytes).unwrap();
+        let lines = NonZeroUsize::new(lines).unwrap();
         Cut { bytes, records: NonZeroUsize::new(records), lines, boundary: Boundary::newline(), has_header: false }
     }
 

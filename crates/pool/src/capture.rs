@@ -7,13 +7,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use memchr::memrchr;
+use netbelt_base::files;
+use netbelt_wire::defaults::MAX_OUTPUT_MEMORY;
 use tempfile::NamedTempFile;
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
 use tokio::sync::mpsc;
-
-use netbelt_base::files;
-use netbelt_wire::defaults::MAX_OUTPUT_MEMORY;
 
 /// Kind of temporary file for output that exceeds the memory limit. The file is in `$TMPDIR` and holds the whole stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

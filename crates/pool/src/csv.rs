@@ -40,7 +40,8 @@ impl Csv {
         }
         line.push(b'\n');
         let trims = self.trims();
-        let (mut rest, mut unquoted) = (&line[..], vec![0; line.len() + 1]);
+        let mut rest = &line[..];
+        let mut unquoted = vec![0; line.len() + 1];
         loop {
             if trims && !self.is_open && fields.len() > 1 {
                 rest = &rest[rest.iter().take_while(|byte| **byte == b' ').count()..];
@@ -81,7 +82,7 @@ impl Csv {
 
 /// Parses Excel's first line `sep=;`.
 pub(super) fn declared_delimiter(line: &[u8]) -> Option<u8> {
-    match line.strip_suffix(b"\r").unwrap_or(line) {
+    match line.trim_suffix(b"\r") {
         [b's', b'e', b'p', b'=', delimiter] | [b'"', b's', b'e', b'p', b'=', delimiter, b'"'] => Some(*delimiter),
         _ => None,
     }

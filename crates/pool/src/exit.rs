@@ -4,13 +4,12 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
+use netbelt_base::files;
 use netbelt_os::process::{exit_descriptor, peek_exit};
 use rustix::process::Pid;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-
-use netbelt_base::files;
 
 /// Longest wait for SIGCHLD before the child is checked anyway. The signal may be blocked by an inherited mask.
 const POLL: Duration = Duration::from_millis(50);

@@ -3,13 +3,13 @@
 //! Ctrl-Z reaches only the foreground process group, and each command has its own group, so the pool must forward the signal. Paused time
 //! does not count towards the timeouts of the commands.
 
-use netbelt_os::lock::{Mutex, RwLock};
 use std::collections::HashSet;
 use std::io;
 use std::process::Child;
 use std::sync::MutexGuard;
 use std::time::Duration;
 
+use netbelt_os::lock::{Mutex, RwLock};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::sync::watch;
 

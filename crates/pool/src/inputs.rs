@@ -11,12 +11,12 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::cure::{Curable, Cure};
-use super::lines::Line;
-use super::list::Input;
-use super::list::{Dialect, Row, Rows};
 use netbelt_base::stdio::Blocking;
 use netbelt_wire::defaults::MAX_JOB_BYTES;
+
+use super::cure::{Curable, Cure};
+use super::lines::Line;
+use super::list::{Dialect, Input, Row, Rows};
 
 /// Maximum total size of the input lines passed to one command, including a few bytes of overhead per line. This matches the `xargs` limit
 /// for one command, and the Linux limit for one argument.
@@ -139,7 +139,10 @@ impl Inputs {
     /// Fails if a source or its header cannot be read, or if a source other than the first does not fit into memory.
     pub fn open(sources: &[Source], layout: Layout) -> Result<Self, Error> {
         let sources = if sources.is_empty() { &[Source::Stdin] } else { sources };
-        let (mut names, mut warnings, mut first, mut origin) = (Vec::new(), Vec::new(), None, Origin::Linked);
+        let mut names = Vec::new();
+        let mut warnings = Vec::new();
+        let mut first = None;
+        let mut origin = Origin::Linked;
         let mut others = Vec::<Table>::new();
         let mut others_have_returns = false;
         for (nth, source) in sources.iter().enumerate() {
@@ -151,13 +154,14 @@ impl Inputs {
             let is_linked = layout.linked.contains(&nth);
             let is_paired = is_linked || layout.linked.contains(&(nth + 1));
             if nth == 0 && !is_paired {
-                (first, origin) = (Some(rows), from);
+                first = Some(rows);
+                origin = from;
                 continue;
             }
             let table = source.read(&mut rows)?;
             others_have_returns |= rows.has_returns;
             warnings.extend(rows.warnings.iter().map(|warning| format!("{source}: {warning}")));
-            if let Some(line) = table.gap.filter(|_| is_paired) {
+            if is_paired && let Some(line) = table.gap {
                 let why = format!("line {line} is blank, which would shift the pairs (remove it, or use --keep-blank)");
                 let why = Curable::new(why, &[Cure::new("for an empty value", &["--keep-blank"])]);
                 return Err(failed(io::Error::new(io::ErrorKind::InvalidData, why)));
@@ -165,7 +169,8 @@ impl Inputs {
             match others.last_mut().filter(|_| is_linked) {
                 Some(previous) => {
                     if !layout.wraps && previous.rows.len() != table.rows.len() {
-                        let (one, other) = (previous.rows.len(), table.rows.len());
+                        let one = previous.rows.len();
+                        let other = table.rows.len();
                         warnings
                             .push(format!("linked lists have {one} and {other} values, so the longer one is cut off"));
                     }
@@ -292,7 +297,8 @@ impl Inputs {
                 gap = gap.or(self.first.as_ref().map(|rows| rows.line));
                 continue;
             };
-            if let Some(line) = gap.filter(|_| (2..usize::MAX).contains(&self.layout.lines))
+            if let Some(line) = gap
+                && (2..usize::MAX).contains(&self.layout.lines)
                 && !std::mem::replace(&mut self.has_warned, true)
             {
                 self.warnings.push(format!(
@@ -350,7 +356,8 @@ impl Iterator for Inputs {
             _ => {}
         }
         // `ends` has the number of values up to each row.
-        let (mut bytes, mut ends) = (size(&values), vec![values.len()]);
+        let mut bytes = size(&values);
+        let mut ends = vec![values.len()];
         while ends.len() < self.layout.lines {
             match self.pending.pop_front().or_else(|| self.next_combination()) {
                 Some(Ok(Input::Values(mut more)))
@@ -395,7 +402,8 @@ fn size(values: &[Vec<u8>]) -> usize {
 impl Table {
     /// Appends each row of `other` to the row with the same number. Returns `None` if the result is too large.
     fn link(&mut self, other: &Self, wraps: bool) -> Option<()> {
-        let (shorter, longer) = (self.rows.len().min(other.rows.len()), self.rows.len().max(other.rows.len()));
+        let shorter = self.rows.len().min(other.rows.len());
+        let longer = self.rows.len().max(other.rows.len());
         let length = if wraps && shorter > 0 { longer } else { shorter };
         let mut bytes = 0;
         let pairs = self.rows.iter().cycle().zip(other.rows.iter().cycle()).take(length).zip(0..);
@@ -403,7 +411,8 @@ impl Table {
             bytes += size(one) + size(other);
             (bytes <= 4 * MAX_SOURCE_BYTES).then(|| ([&one[..], other].concat(), [nth; 2]))
         });
-        (self.rows, self.length) = (rows.collect::<Option<_>>()?, [length as u64; 2]);
+        self.rows = rows.collect::<Option<_>>()?;
+        self.length = [length as u64; 2];
         Some(())
     }
 }
@@ -474,7 +483,9 @@ impl Source {
     }
 
     fn read(&self, rows: &mut Rows) -> Result<Table, Error> {
-        let (mut table, mut bytes, mut skipped) = (Table::default(), 0, None);
+        let mut table = Table::default();
+        let mut bytes = 0;
+        let mut skipped = None;
         while let Some(row) = rows.next() {
             let row = row.map_err(|error| Error::Read { from: self.to_string(), error })?;
             let before = table.length;

@@ -14,13 +14,13 @@ use std::time::Duration;
 
 use netbelt_base::file_lock::LockedFile;
 use netbelt_base::line_reader::{Line, LineReader};
+use netbelt_base::quote;
 use rustix::fs::{FlockOperation, OFlags, fcntl_setfl, flock};
 use rustix::io::Errno;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use super::shutdown::{Retractable, is_signalled};
-use netbelt_base::quote;
 
 /// Maximum length of a line in a job log. This is enough for the longest command that Linux accepts, once quoted, plus the other columns.
 const MAX_JOBLOG_LINE: usize = 16 << 20;
@@ -216,7 +216,8 @@ impl<C: AsRef<[u8]>> Entry<C> {
 
     fn to_line(&self, host: &str) -> Vec<u8> {
         let Self { number, started, took, received, exit, signal, command } = self;
-        let (started, took) = (started.as_secs_f64(), took.as_secs_f64());
+        let started = started.as_secs_f64();
+        let took = took.as_secs_f64();
         let columns = format!("{number}\t{host}\t{started:.3}\t{took:>10.3}\t0\t{received}\t{exit}\t{signal}\t");
         [columns.as_bytes(), command.as_ref(), b"\n"].concat()
     }
@@ -302,7 +303,8 @@ fn key(command: &[u8]) -> [u8; 16] {
 
 /// Parses a log. Returns the total length of its complete lines in bytes, and the commands to skip.
 fn read(log: impl BufRead, path: &Path, skip: Skip) -> Result<(u64, Seen), Error> {
-    let (mut whole, mut seen) = (0, Seen::default());
+    let mut whole = 0;
+    let mut seen = Seen::default();
     for (number, line) in (1..).zip(LineReader::new(log, MAX_JOBLOG_LINE - 2)) {
         let wrong = |what| Err(Error::Format { path: path.to_owned(), line: number, what });
         let line = match line.map_err(|error| Error::Io { path: path.to_owned(), error })? {
@@ -318,8 +320,8 @@ fn read(log: impl BufRead, path: &Path, skip: Skip) -> Result<(u64, Seen), Error
             }
         };
         // An editor may have added carriage returns, a byte-order mark and blank lines.
-        let text = line.strip_suffix(b"\r").unwrap_or(&line);
-        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+        let text = line.trim_suffix(b"\r");
+        let text = text.trim_prefix("\u{feff}".as_bytes());
         match Entry::parse(text) {
             Ok(entry) if (entry.exit, entry.signal) == (0, 0) => {
                 seen.remaining.entry(key(entry.command)).or_default().ok += 1;
@@ -328,7 +330,7 @@ fn read(log: impl BufRead, path: &Path, skip: Skip) -> Result<(u64, Seen), Error
                 let is_skipped = skip == Skip::Finished && !entry.is_interrupted();
                 seen.remaining.entry(key(entry.command)).or_default().failed += u64::from(is_skipped);
             }
-            Err(_) if is_header(text) || number > 1 && text.trim_ascii().is_empty() => {}
+            Err(_) if is_header(text) || (number > 1 && text.trim_ascii().is_empty()) => {}
             Err(_) if number == 1 => return wrong(why_no_header(text)),
             Err(what) => return wrong(what),
         }
@@ -354,6 +356,8 @@ fn why_no_header(line: &[u8]) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
 
@@ -427,11 +431,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let log = Joblog::create(&path).unwrap();
-        assert!(matches!(Joblog::resume(&path, Skip::Finished), Err(Error::InUse { .. })));
+        assert_matches!(Joblog::resume(&path, Skip::Finished), Err(Error::InUse { .. }));
         drop(log);
-        assert!(matches!(Joblog::create(&path), Err(Error::Exists { .. })));
+        assert_matches!(Joblog::create(&path), Err(Error::Exists { .. }));
         fs::write(&path, "dear diary\n").unwrap();
-        assert!(matches!(Joblog::resume(&path, Skip::Finished), Err(Error::Format { line: 1, .. })));
+        assert_matches!(Joblog::resume(&path, Skip::Finished), Err(Error::Format { line: 1, .. }));
         assert_eq!(fs::read(&path).unwrap(), b"dear diary\n");
     }
 

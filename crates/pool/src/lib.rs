@@ -32,24 +32,21 @@
 #![warn(missing_docs)]
 
 use std::future::Future;
-use std::io;
 use std::num::NonZeroUsize;
-use std::panic;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle, available_parallelism};
+use std::{io, panic};
 
+use backlog::Backlog;
+use netbelt_base::threads;
+use netbelt_wire::defaults::WINDOW_PER_WORKER;
+use reorder::Reorder;
+#[doc(inline)]
+pub use size::Size;
 use tokio::runtime::Runtime;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
-
-use netbelt_base::threads;
-use netbelt_wire::defaults::WINDOW_PER_WORKER;
-
-use backlog::Backlog;
-use reorder::Reorder;
-#[doc(inline)]
-pub use size::Size;
 
 // The modules run commands as jobs, for netbelt's tools. Start reading at `runner`.
 #[doc(hidden)]
@@ -141,7 +138,8 @@ impl Pool {
         let queue = workers.saturating_mul(const { NonZeroUsize::new(QUEUE_PER_WORKER).unwrap() });
         let alone_until = CancellationToken::new();
         alone_until.cancel();
-        let (threads, stop) = (Self::threads_for(workers), CancellationToken::new());
+        let threads = Self::threads_for(workers);
+        let stop = CancellationToken::new();
         let size = Size::new(workers.get());
         Self { workers, size, threads, queue, window: None, backlog: None, in_order: false, alone_until, stop }
     }
@@ -228,7 +226,9 @@ impl Pool {
         let (submit, queue) = mpsc::channel(self.queue.get());
         let (result_sender, results) = mpsc::channel(self.workers.get());
         let window = self.window.map(|window| Arc::new(Semaphore::new(window.get().min(Semaphore::MAX_PERMITS))));
-        let (queue, size, stop) = (Arc::new(Mutex::new(queue)), self.size.clone(), self.stop.clone());
+        let queue = Arc::new(Mutex::new(queue));
+        let size = self.size.clone();
+        let stop = self.stop.clone();
         let shared = Shared { queue, window, backlog: self.backlog.clone(), size, stop, results: result_sender, work };
         let order = self.in_order.then(Reorder::default);
         let (_, thread) = threads::with_runtime("workers-1", move |runtime| shared.run_first_thread(runtime, &self))?;
@@ -249,7 +249,9 @@ struct Shared<J, R, W> {
 
 impl<J, R, W: Clone> Clone for Shared<J, R, W> {
     fn clone(&self) -> Self {
-        let (queue, window, size) = (Arc::clone(&self.queue), self.window.clone(), self.size.clone());
+        let queue = Arc::clone(&self.queue);
+        let window = self.window.clone();
+        let size = self.size.clone();
         Self {
             queue,
             window,
@@ -288,9 +290,11 @@ where
             }
         };
         let first = runtime.block_on(alone);
-        let (count, threads) = (pool.workers.get(), pool.threads.get());
+        let count = pool.workers.get();
+        let threads = pool.threads.get();
         let numbers = move |thread| (thread..=count).step_by(threads);
-        let (mut own, mut others): (Vec<_>, _) = (numbers(1).skip(1).collect(), Vec::new());
+        let mut own: Vec<_> = numbers(1).skip(1).collect();
+        let mut others = Vec::new();
         for number in 2..=threads {
             let shared = self.clone();
             let run = move |runtime: &Runtime| shared.run_workers(runtime, numbers(number), JoinSet::new());
@@ -474,7 +478,8 @@ mod tests {
         let gauge = Gauge::default();
         let inside = gauge.clone();
         let work = move |_worker, job: u64| {
-            let (inside, times) = (inside.clone(), yields[job as usize % yields.len()]);
+            let inside = inside.clone();
+            let times = yields[job as usize % yields.len()];
             async move {
                 let _inside = inside.enter();
                 for _ in 0..times {
@@ -539,7 +544,8 @@ mod tests {
             // Counts the jobs that have started and whose results the test has not read yet. The count can exceed `window` by one, because
             // the pool can start another job before the test decrements the count.
             let open = Arc::new(AtomicUsize::new(0));
-            let (counter, most) = (Arc::clone(&open), Arc::new(AtomicUsize::new(0)));
+            let counter = Arc::clone(&open);
+            let most = Arc::new(AtomicUsize::new(0));
             let seen = Arc::clone(&most);
             let work = move |_worker, job: u64| {
                 seen.fetch_max(counter.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
@@ -606,11 +612,13 @@ mod tests {
             let stop = CancellationToken::new();
             let gate = Arc::new(Semaphore::new(0));
             let started_jobs = Arc::new(Semaphore::new(0));
-            let (at_work, started) = (Arc::clone(&gate), Arc::clone(&started_jobs));
+            let at_work = Arc::clone(&gate);
+            let started = Arc::clone(&started_jobs);
             let pool = Pool::new(nonzero(2)).keep_order().stop_with(stop.clone());
             let (mut jobs, mut results) = pool
                 .start(move |_worker, job: u64| {
-                    let (gate, started) = (Arc::clone(&at_work), Arc::clone(&started));
+                    let gate = Arc::clone(&at_work);
+                    let started = Arc::clone(&started);
                     async move {
                         started.add_permits(1);
                         gate.acquire_owned().await.unwrap().forget();

@@ -2,10 +2,11 @@
 
 use std::io::{self, BufReader, Read};
 
-use super::cure::{Curable, Cure};
 use netbelt_base::line_reader::{self, LineReader};
 use netbelt_base::text;
 use netbelt_wire::defaults::MAX_JOB_BYTES;
+
+use super::cure::{Curable, Cure};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Line {
@@ -49,6 +50,8 @@ fn with_remedy(error: io::Error) -> io::Error {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn read(bytes: &[u8], separator: u8) -> Vec<Line> {
@@ -80,6 +83,6 @@ mod tests {
 
     #[test]
     fn endless_line_is_reported_as_too_long() {
-        assert!(matches!(of(io::repeat(b'x'), b'\n').next(), Some(Ok(Line::TooLong(_)))));
+        assert_matches!(of(io::repeat(b'x'), b'\n').next(), Some(Ok(Line::TooLong(_))));
     }
 }

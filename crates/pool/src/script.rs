@@ -3,12 +3,13 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
+use netbelt_base::quote::quote;
+
 use super::parts::Part;
 use super::placeholders::{Piece, Syntax};
 use super::refusal::{Error, Refusal};
 use super::shell::{self, Bashism, Context, Guard, PLACEHOLDER, Usage};
 use super::substitution::Substitution;
-use netbelt_base::quote::quote;
 
 /// The length limit of Linux for one argument, such as the script.
 const MAX_SCRIPT_BYTES: usize = 128 << 10;
@@ -106,7 +107,8 @@ impl Script {
         } else {
             r#""${12345}" "#.len()
         };
-        let (mut fixed, mut per_value) = (0, 0);
+        let mut fixed = 0;
+        let mut per_value = 0;
         for section in &self.sections {
             for (piece, usage) in &section.pieces {
                 let quotes = 2 * usize::from(usage.context == Context::SingleQuotes);
@@ -123,7 +125,7 @@ impl Script {
         let text = |piece: &Piece| match piece {
             Piece::Each(part) => filling.job.iter().map(|value| quote(part.of(value))).collect::<Vec<_>>().join(" "),
             Piece::Nth(number, part) => {
-                filling.index(*number).map(|nth| quote(part.of(&filling.job[nth])).into()).unwrap_or_default()
+                filling.index(*number).map_or_default(|nth| quote(part.of(&filling.job[nth])).into())
             }
             other => String::from_utf8_lossy(filling.piece(other, b"")).into_owned(),
         };
@@ -147,7 +149,9 @@ impl Script {
                 writer
                     .for_each_value(|writer, nth| pieces.iter().try_for_each(|piece| writer.piece(piece, Some(nth))))?;
             } else {
-                pieces.iter().try_for_each(|piece| writer.piece(piece, None))?;
+                for piece in pieces {
+                    writer.piece(piece, None)?;
+                }
             }
         }
         let Writer { text, parameters, mut used, requoted, .. } = writer;
@@ -184,7 +188,8 @@ pub(super) fn marked<'a>(pieces: impl IntoIterator<Item = &'a Piece>) -> Vec<u8>
 fn words(pieces: Vec<(Piece, Usage)>) -> Result<Vec<Section>, Refusal> {
     let is_boundary = |byte: &u8| b" \t\n;&|()<>`".contains(byte);
     let new = || Section { pieces: Vec::new(), is_repeated: false };
-    let (mut sections, mut word) = (Vec::new(), new());
+    let mut sections = Vec::new();
+    let mut word = new();
     for (piece, usage) in pieces {
         let Piece::Text(text) = &piece else {
             word.is_repeated |= matches!(piece, Piece::Each(_));

@@ -67,7 +67,7 @@ fn source<'a>(piece: &Piece, job: &'a [Vec<u8>], each: &'a [u8]) -> Option<(Part
 /// Returns true if `piece` gives no text, or loses its file name, as `{.}` of `dir/.git` does.
 pub(super) fn is_empty(piece: &Piece, job: &[Vec<u8>], each: &[u8]) -> bool {
     source(piece, job, each).is_some_and(|(part, value)| {
-        part.of(value).is_empty() || part == Part::Stem && part.of(value).ends_with(b"/") && !value.ends_with(b"/")
+        part.of(value).is_empty() || (part == Part::Stem && part.of(value).ends_with(b"/") && !value.ends_with(b"/"))
     })
 }
 
@@ -131,7 +131,7 @@ pub(super) fn has_parameter_as_name(code: &[u8]) -> bool {
         let end = braced.and_then(|_| memchr::memchr(b'}', tail)).map_or(0, |brace| brace + 1);
         // `${1:?}` and `${1:-name}` are never empty.
         let is_checked = braced.is_some() && tail.starts_with(b":");
-        (is_parameter || letters > 0 && is_copy(name)) && !is_checked && lacks_name(&text[..at], &tail[end..])
+        (is_parameter || (letters > 0 && is_copy(name))) && !is_checked && lacks_name(&text[..at], &tail[end..])
     })
 }
 

@@ -53,7 +53,9 @@ impl Family {
 
     /// Sends SIGTERM immediately and SIGKILL at `kill_at`. Returns when all processes have exited.
     pub async fn terminate(&mut self, kill_at: Instant) {
-        let (mut backoff, mut is_logged, mut empty_scans) = (Backoff::new(GROUP_PAUSE..=MAX_LEADER_PAUSE), false, 0);
+        let mut backoff = Backoff::new(GROUP_PAUSE..=MAX_LEADER_PAUSE);
+        let mut is_logged = false;
+        let mut empty_scans = 0;
         let log_at = kill_at.max(Instant::now()) + KILL_TIMEOUT;
         self.ask_to_exit();
         // Return only after two scans in a row find no process, because a scan can miss a process that is just starting.
@@ -84,7 +86,7 @@ impl Family {
     pub fn ask_to_exit(&mut self) {
         if is_portable() {
             // The signal makes orphans, whose origin is then unknown.
-            self.seen = family::recent_processes().map(|all| self.members(&all)).unwrap_or_default();
+            self.seen = family::recent_processes().map_or_default(|all| self.members(&all));
         }
         self.signal_group(Signal::TERM);
         self.signal_group(Signal::CONT); // a stopped process cannot handle SIGTERM
@@ -94,7 +96,9 @@ impl Family {
     pub fn kill(&mut self) {
         self.is_killed = true;
         self.signal_group(Signal::KILL);
-        self.seen.iter().for_each(|process| process.signal(Signal::KILL));
+        for process in &self.seen {
+            process.signal(Signal::KILL);
+        }
     }
 
     /// Signals the processes of a scan that is not older than `since`: after `kill` with SIGKILL, and otherwise with SIGTERM unless they

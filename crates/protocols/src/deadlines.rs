@@ -1,7 +1,8 @@
 //! Lets a state machine track many deadlines with a single timer.
 
-use crate::protocol::{Effects, Protocol};
 use netbelt_wire::time::Time;
+
+use crate::protocol::{Effects, Protocol};
 
 /// Keeps one timer set for the earliest of many deadlines. The caller stores the deadlines themselves.
 ///

@@ -12,8 +12,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::protocol::Protocol;
 use netbelt_wire::time::Time;
+
+use crate::protocol::Protocol;
 
 /// States that the sender is up, and has no two-way link with the receiver.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -191,7 +192,8 @@ mod tests {
 
     #[test]
     fn fetched_ping_does_not_end_silence() {
-        let (mut links, now) = (OneWay::new(), Time::ZERO + TIMEOUT);
+        let mut links = OneWay::new();
+        let now = Time::ZERO + TIMEOUT;
         links.review(now, TIMEOUT, [(1, Time::ZERO)].into_iter());
         assert!(!links.on_ping(now, 1, FETCHED) && links.is_silent(1));
         assert!(links.on_ping(now, 1, SENT) && !links.is_silent(1));

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
-use crate::protocol::Observation;
 use netbelt_wire::mutant;
 use netbelt_wire::time::Time;
+
+use crate::protocol::Observation;
 
 /// The most that silences add to a timeout, beyond one round trip. It covers two retransmission timeouts of TCP.
 const MAX_ALLOWANCE: Duration = Duration::from_millis(650);
@@ -153,7 +154,7 @@ impl<P: Copy + Ord> Patience<P> {
 
     /// Returns the time within which `peer` can be expected to respond, even if the timeout is fixed.
     pub fn response_time(&self, peer: P) -> Duration {
-        let link = self.links.get(&peer).filter(|_| !mutant!("timeouts_ignore_the_network"));
+        let link = if !mutant!("timeouts_ignore_the_network") { self.links.get(&peer) } else { None };
         link.map_or(self.shortest, |link| self.shortest.max(self.heartbeat + link.slack(self.now)))
     }
 
@@ -164,13 +165,16 @@ impl<P: Copy + Ord> Patience<P> {
 
     /// Like [`Patience::timeout`], for a decision that can wait. It also covers silences that were not measured yet.
     pub fn generous_timeout(&self, peer: P) -> Duration {
-        let link = self.links.get(&peer).filter(|_| !self.is_fixed && !mutant!("timeouts_ignore_the_network"));
+        let link = if !self.is_fixed && !mutant!("timeouts_ignore_the_network") { self.links.get(&peer) } else { None };
         self.timeout(peer).max(link.map_or(Duration::ZERO, |link| self.heartbeat + link.max_allowance()))
     }
 
     /// If the fixed timeout is too short for the link to `peer`, returns one that is long enough.
     pub fn advice(&self, peer: P) -> Option<Duration> {
-        let link = self.links.get(&peer).filter(|_| self.is_fixed)?;
+        if !self.is_fixed {
+            return None;
+        }
+        let link = self.links.get(&peer)?;
         let is_far = link.round_trips.iter().all(|took| took.is_some_and(|took| self.heartbeat + took > self.shortest));
         let is_too_short = is_far || link.recent_overruns(self.now) >= REPEATED_SILENCES;
         is_too_short.then(|| self.response_time(peer).max(2 * self.shortest))
@@ -187,7 +191,9 @@ mod tests {
 
     fn after(observations: &[(u64, Observation<u8>)]) -> Patience<u8> {
         let mut patience = Patience::new(ms(50), ms(150));
-        observations.iter().for_each(|(at, observation)| patience.observe(Time::ZERO + ms(*at), *observation));
+        for (at, observation) in observations {
+            patience.observe(Time::ZERO + ms(*at), *observation);
+        }
         patience
     }
 

@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
-use crate::patience::{MAX_ROUND_TRIP, Peak};
-use crate::protocol::{Effect, Effects, Observation, PART_BYTES, Protocol, Report};
 use netbelt_wire::defaults::{DISK_STALL_TIMEOUT, LASTING_LAG, REQUEST_TIMEOUT};
 use netbelt_wire::mutant;
 use netbelt_wire::node_id::NodeId;
 use netbelt_wire::time::Time;
+
+use crate::patience::{MAX_ROUND_TRIP, Peak};
+use crate::protocol::{Effect, Effects, Observation, PART_BYTES, Protocol, Report};
 
 /// Data that arrives more slowly is no progress. In bytes per second.
 const MIN_RATE: u32 = 8 << 10;
@@ -172,7 +173,8 @@ impl ProgressMeter {
             if stored >= last || now.since(follower.caught_up_at) < REQUEST_TIMEOUT {
                 follower.timely_at = now;
             }
-            (follower.target, follower.caught_up_at) = (last, now);
+            follower.target = last;
+            follower.caught_up_at = now;
             follower.covered = follower.covered.max(follower.observed);
         }
     }
@@ -180,7 +182,7 @@ impl ProgressMeter {
     /// `limit` is the time for which a follower without any delay of its own may lack progress.
     pub(crate) fn on_report(&mut self, now: Time, peer: NodeId, report: Report, limit: Duration) {
         let longest_gap = self.pulse_interval.saturating_mul(2);
-        let round_trip = self.round_trips.get(&peer).filter(|_| !self.disk.is_slow(now));
+        let round_trip = if self.disk.is_slow(now) { None } else { self.round_trips.get(&peer) };
         let recovery = round_trip.map_or(Duration::ZERO, |(took, _)| *took * RECOVERY_ROUND_TRIPS);
         let delay = match report.delay {
             Some(_) if mutant!("pace_follows_own_disk") => Some(self.disk.usual_sync() * FLUSHES),
@@ -192,7 +194,8 @@ impl ProgressMeter {
         follower.observed += now.since(at.max(follower.caught_up_at)).min(longest_gap);
 
         // Its acknowledgements wait behind a large forwarded write. That is an excuse only while the leader's messages reach it.
-        let (outbound, inbound) = (report.bytes.saturating_sub(previous.bytes), std::mem::take(&mut follower.inbound));
+        let outbound = report.bytes.saturating_sub(previous.bytes);
+        let inbound = std::mem::take(&mut follower.inbound);
         let earned = Duration::from_secs(if outbound > 0 { outbound.max(inbound) } else { 0 }) / MIN_RATE;
         let most = follower.covered.max(follower.observed + recovery);
         follower.covered = most.min(follower.covered + earned);
@@ -256,7 +259,8 @@ mod tests {
 
     /// Returns the time at which a follower that acknowledges nothing is starved. It receives `rate` bytes per millisecond.
     fn starved_at(reports: impl IntoIterator<Item = u32>, rate: u32, delay: Option<Duration>) -> Option<u32> {
-        let (mut pace, peer) = (ProgressMeter::new(50 * MS), NodeId::numbered(2));
+        let mut pace = ProgressMeter::new(50 * MS);
+        let peer = NodeId::numbered(2);
         reports.into_iter().step_by(50).find(|now| {
             pace.on_report(at(*now), peer, Report { bytes: (rate * now).into(), delay }, 1000 * MS);
             pace.is_starved(at(*now), peer) == Some(true)
@@ -277,7 +281,8 @@ mod tests {
     #[test]
     fn large_forwarded_write_is_progress_only_while_appends_arrive() {
         for appends in [0, 1] {
-            let (mut pace, peer) = (ProgressMeter::new(50 * MS), NodeId::numbered(2));
+            let mut pace = ProgressMeter::new(50 * MS);
+            let peer = NodeId::numbered(2);
             for pulse in 0..40 {
                 let report = Report { bytes: (appends * pulse).into(), delay: Some(Duration::ZERO) };
                 pace.observe(at(50 * pulse), Observation::Receiving(peer));
@@ -295,7 +300,8 @@ mod tests {
 
     #[test]
     fn report_has_a_delay_only_while_a_majority_is_reachable() {
-        let (mut pace, others) = (ProgressMeter::new(50 * MS), [2, 3, 4].map(NodeId::numbered));
+        let mut pace = ProgressMeter::new(50 * MS);
+        let others = [2, 3, 4].map(NodeId::numbered);
         pace.observe(at(0), Observation::RoundTrip(others[0], 100 * MS));
         pace.observe(at(1000), Observation::RoundTrip(others[1], 10 * MS));
         pace.on_synced(at(1000), 5 * MS, false);
@@ -305,7 +311,8 @@ mod tests {
     #[test]
     fn follower_stays_behind_if_entries_take_longer_than_a_request_may() {
         for (lag, is_behind) in [(3, false), (7, true)] {
-            let (mut pace, peer) = (ProgressMeter::new(50 * MS), NodeId::numbered(2));
+            let mut pace = ProgressMeter::new(50 * MS);
+            let peer = NodeId::numbered(2);
             for second in 0..60 {
                 pace.on_stored(at(1000 * second), peer, second.into(), (second + lag).into());
                 pace.review(at(1000 * second), |_| true);

@@ -99,7 +99,8 @@ mod tests {
     proptest! {
         #[test]
         fn behaves_like_a_tree_and_keeps_few_gaps(steps in proptest::collection::vec((0..20_u8, 0..24_u8), 0..100)) {
-            let (mut map, mut tree) = (SerialMap::<u8, usize>::default(), BTreeMap::<u8, usize>::new());
+            let mut map = SerialMap::<u8, usize>::default();
+            let mut tree = BTreeMap::<u8, usize>::new();
             for (value, (kind, key)) in steps.into_iter().enumerate() {
                 match kind {
                     0 => {

@@ -131,7 +131,8 @@ struct Settings {
 
 impl Settings {
     fn draw(seed: u64, plan: &Plan) -> Self {
-        let (rng, mut network) = (&mut ChaCha8Rng::seed_from_u64(seed), Network::draw(seed));
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let mut network = Network::draw(seed);
         network.silence *= plan.has(Network::SILENCE).into();
         // Fewer nodes have no majority without the victim.
         let faults: Vec<_> = FAULTS.into_iter().filter(|fault| plan.has(*fault) && plan.nodes >= 3).collect();
@@ -234,7 +235,9 @@ impl<S: Store> Run<S> {
             self.servers.retain(|node| victim == Victim::All || !victims.contains(node));
             for step in 0..if fault == MTU { 1 } else { STEPS } {
                 self.write_for(STEP);
-                victims.iter().for_each(|node| self.degrade(*node, fault, step));
+                for node in &victims {
+                    self.degrade(*node, fault, step);
+                }
             }
         }
         let degraded_at = self.world.now();
@@ -285,7 +288,8 @@ impl<S: Store> Run<S> {
     fn write_for(&mut self, length: Duration) {
         let end = self.world.now() + length;
         while self.world.now() < end {
-            let (id, server) = (self.figures.writes, self.servers[self.figures.writes as usize % self.servers.len()]);
+            let id = self.figures.writes;
+            let server = self.servers[self.figures.writes as usize % self.servers.len()];
             let (term, leader) = self.leadership();
             self.terms.extend(leader.map(|_| term));
             let node = leader.filter(|_| !S::FORWARDS).unwrap_or(server);

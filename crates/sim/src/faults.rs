@@ -262,7 +262,8 @@ mod tests {
 
     #[test]
     fn each_kind_of_fault_is_counted_separately() {
-        let (own, other) = (Kind::Own("members"), Kind::Own("others"));
+        let own = Kind::Own("members");
+        let other = Kind::Own("others");
         let kinds: Vec<_> = Kind::ALL.into_iter().chain([own, other]).collect();
         for kind in &kinds {
             let mut tally = Tally::default();

@@ -65,14 +65,15 @@ pub(crate) fn check<W: Walled>(run: &mut W, recovery: Duration) -> Result<(), St
     let all = run.world().peers().to_vec();
     let before = agreed(run, &all);
     let world = run.world();
-    let (at_leader, is_inbound) = (world.rng().next_u64().is_multiple_of(3), world.rng().next_u64().is_multiple_of(2));
+    let at_leader = world.rng().next_u64().is_multiple_of(3);
+    let is_inbound = world.rng().next_u64().is_multiple_of(2);
     let node = before.filter(|_| at_leader).map_or_else(|| pick(world.rng(), &all), |(leader, _)| leader);
     world.count(FIREWALL);
     for other in all.iter().copied().filter(|other| *other != node) {
         if is_inbound { world.cut(other, node) } else { world.cut(node, other) }
     }
     for starting in all {
-        if moment == Moment::AllStart || moment == Moment::NodeStarts && starting == node {
+        if moment == Moment::AllStart || (moment == Moment::NodeStarts && starting == node) {
             world.crash(starting);
             world.restart(starting);
         }
@@ -88,7 +89,8 @@ pub(crate) fn check<W: Walled>(run: &mut W, recovery: Duration) -> Result<(), St
             let leaders: Vec<_> = healthy.iter().map(|other| (*other, run.leadership(*other).map(|of| of.0))).collect();
             return Err(violation(format!("the other nodes have no leader of their own. They follow: {leaders:?}")));
         };
-        let ((leader, term), (earlier, earlier_term)) = (current, *expected.get_or_insert(current));
+        let (leader, term) = current;
+        let (earlier, earlier_term) = *expected.get_or_insert(current);
         if (leader, term) != (earlier, earlier_term) {
             return Err(violation(format!("{leader:?} in term {term} replaces {earlier:?} in term {earlier_term}")));
         }

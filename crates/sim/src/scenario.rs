@@ -14,6 +14,9 @@ use std::ops::{AddAssign, RangeInclusive};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
+use netbelt_protocols::protocol::Protocol;
+use netbelt_wire::time::Time;
+use netbelt_wire::trace::event::Moment;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use serde::Serialize;
@@ -23,9 +26,6 @@ use super::firewall::{self, FIREWALL, Leadership, Walled};
 use super::observe::Observable;
 use super::trace::Keep;
 use super::world::{Network, Occurrence, Spawn, World};
-use netbelt_protocols::protocol::Protocol;
-use netbelt_wire::time::Time;
-use netbelt_wire::trace::event::Moment;
 
 /// A livelock is reported if a node takes more steps than this per second of virtual time. Busy nodes take under a fifth as many.
 const MAX_STEPS_PER_SECOND: u64 = 20_000;
@@ -394,7 +394,8 @@ impl<S: Scenario> Run<S> {
             return Err(format!("liveness: {limit:?} after the last fault, {}", self.scenario.missing(&self.world)));
         }
         self.scenario.check_end(&self.world)?;
-        let (recovery, figures) = (self.world.now().since(healed), self.scenario.figures());
+        let recovery = self.world.now().since(healed);
+        let figures = self.scenario.figures();
         if plan.has(FIREWALL) && self.scenario.begin_firewall(&self.world) {
             firewall::check(self, limit)?;
         }
@@ -431,7 +432,8 @@ impl<S: Scenario> Run<S> {
     /// Runs the simulation until the time `end` or until `is_done` holds. Returns true if `is_done` stopped the simulation.
     fn run_until(&mut self, end: Time, is_done: impl Fn(&Self) -> bool) -> Result<bool, String> {
         loop {
-            let (now, steps) = (self.world.now(), self.world.steps_this_second());
+            let now = self.world.now();
+            let steps = self.world.steps_this_second();
             if steps > MAX_STEPS_PER_SECOND * self.world.peers().len() as u64 {
                 return Err(format!("livelock: {steps} steps in one second of virtual time, at {now:?}"));
             }

@@ -5,12 +5,12 @@ use std::num::NonZeroUsize;
 use std::ops::AddAssign;
 use std::time::Duration;
 
+use netbelt_wire::trace::facts::merge_fields;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::faults::Tally;
 use crate::scenario::{Experiment, Report};
-use netbelt_wire::trace::facts::merge_fields;
 
 pub fn seed_line<S: Experiment>(seed: u64, report: &Report<S::Figures>) -> Value {
     let mut line = json!({
@@ -74,8 +74,10 @@ impl<F: AddAssign + Display + Serialize> Total<F> {
         interrupted: bool,
     ) -> (Value, String) {
         let Self { seeds, failed, figures, .. } = self;
-        let (seconds, hours) = (took.as_secs_f64(), self.simulated.as_secs_f64() / 3600.0);
-        let (speed, ratio) = (hours / seconds, self.simulated.as_secs_f64() / seconds);
+        let seconds = took.as_secs_f64();
+        let hours = self.simulated.as_secs_f64() / 3600.0;
+        let speed = hours / seconds;
+        let ratio = self.simulated.as_secs_f64() / seconds;
         let recovery = self.slowest_recovery.as_millis() as u64;
         let mut json = json!({
             "event": event, "seeds": seeds, "failed": failed, "simulated_hours": hours, "seconds": seconds,

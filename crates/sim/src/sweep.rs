@@ -1,12 +1,11 @@
 //! Runs a simulation for many seeds in parallel, and reports the results in seed order.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc;
-use std::thread;
+use std::{io, thread};
 
 use super::scenario::{Experiment, Plan, Report, Violation};
 use super::trace::Keep;
@@ -27,7 +26,8 @@ pub fn sweep<S: Experiment>(
     check_determinism: bool,
     mut each: impl FnMut(u64, Result<Report<S::Figures>, Violation>) -> bool,
 ) -> io::Result<()> {
-    let (next, stop) = (AtomicU64::new(seeds.start), AtomicBool::new(false));
+    let next = AtomicU64::new(seeds.start);
+    let stop = AtomicBool::new(false);
     let (done, results) = mpsc::channel();
     thread::scope(|scope| {
         for number in 0..threads.get() {
@@ -53,7 +53,8 @@ pub fn sweep<S: Experiment>(
             }
         }
         drop(done);
-        let (mut early, mut expected) = (BTreeMap::new(), seeds.start);
+        let mut early = BTreeMap::new();
+        let mut expected = seeds.start;
         for (seed, result) in results {
             early.insert(seed, result);
             while let Some(result) = early.remove(&expected) {
@@ -70,7 +71,8 @@ pub fn sweep<S: Experiment>(
 
 fn run_twice<S: Experiment>(seed: u64, plan: &Plan) -> Result<Report<S::Figures>, Violation> {
     let plan = Plan { keep: Keep::Hash, ..plan.clone() };
-    let (first, second) = (S::run(seed, &plan)?, S::run(seed, &plan)?);
+    let first = S::run(seed, &plan)?;
+    let second = S::run(seed, &plan)?;
     if first.trace_hash == second.trace_hash {
         return Ok(first);
     }

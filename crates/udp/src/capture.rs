@@ -31,7 +31,8 @@ pub fn whole_length(mut file: BufReader<impl Read + Seek>, length: u64) -> io::R
     /// The packet sizes that [`append`] can write, from an empty IPv4 datagram to the largest IPv6 datagram.
     const SIZES: std::ops::RangeInclusive<u32> = 28..=40 + 65_535;
     let invalid = |why: String| Err(io::Error::new(io::ErrorKind::InvalidData, format!("{why} (choose another file)")));
-    let (header, mut found) = (file_header(), Vec::new());
+    let header = file_header();
+    let mut found = Vec::new();
     file.by_ref().take(header.len() as u64).read_to_end(&mut found)?;
     if !header.starts_with(&found) {
         return invalid("it is not a capture that udp-listen has written".to_owned());
@@ -182,7 +183,8 @@ mod tests {
     #[test]
     fn complete_packets_are_kept_if_file_is_truncated() {
         let whole = |bytes: &[u8]| whole_length(BufReader::new(io::Cursor::new(bytes)), bytes.len() as u64);
-        let (first, second) = (packet("192.0.2.1:1", "192.0.2.2", b"", 9), packet("[::1]:1", "::1", b"hello", 2));
+        let first = packet("192.0.2.1:1", "192.0.2.2", b"", 9);
+        let second = packet("[::1]:1", "::1", b"hello", 2);
         let file = [&file_header()[..], &first, &second].concat();
         let ends = [0, 24, 24 + first.len(), file.len()];
         for cut in 0..=file.len() {

@@ -3,8 +3,9 @@
 use std::io;
 use std::net::SocketAddr;
 
-use crate::group::Group;
 use netbelt_base::address::ResolveError;
+
+use crate::group::Group;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

@@ -5,13 +5,13 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
 
-use tokio::sync::mpsc;
-
-use crate::stamp::Stamp;
 use netbelt_base::line_reader::{Line, LineReader};
 use netbelt_base::{stdio, threads};
 use netbelt_wire::defaults::UDP_SEND_BATCH;
 use netbelt_wire::hex;
+use tokio::sync::mpsc;
+
+use crate::stamp::Stamp;
 
 #[derive(Debug, thiserror::Error)]
 pub enum InputError {

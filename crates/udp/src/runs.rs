@@ -185,14 +185,16 @@ impl SequenceWindow {
     }
 
     fn record(&mut self, number: u64) -> Order {
-        let (word, newest) = (number / 64, self.highest / 64);
+        let word = number / 64;
+        let newest = self.highest / 64;
         if number < self.first || word + Self::WORDS <= newest {
             return Order::TooLate;
         }
         for new in (newest + 1).max((word + 1).saturating_sub(Self::WORDS))..=word {
             self.words[(new % Self::WORDS) as usize] = 0;
         }
-        let (word, bit) = (&mut self.words[(word % Self::WORDS) as usize], 1 << (number % 64));
+        let word = &mut self.words[(word % Self::WORDS) as usize];
+        let bit = 1 << (number % 64);
         if *word & bit != 0 {
             return Order::Duplicate;
         }
@@ -350,7 +352,8 @@ mod tests {
             steps in proptest::collection::vec((0..3 * UDP_LATE, 1..200_u64), 1..20),
         ) {
             let mut seen = SequenceWindow::new(1);
-            let (mut all, mut highest) = (BTreeSet::new(), 0);
+            let mut all = BTreeSet::new();
+            let mut highest = 0;
             for (start, count) in steps {
                 for number in start + 1..=start + count {
                     let expected = match number {

@@ -6,6 +6,9 @@ use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
+use netbelt_base::helpers::{at, or_never, unix_time};
+use netbelt_base::latency::latency_histogram;
+use netbelt_wire::defaults::{UDP_MAX_DATAGRAM, UDP_RCVBUF, UDP_RECEIVE_BATCH};
 use tokio::time::Instant;
 
 use crate::payloads::{Feeder, InputError, Payloads};
@@ -13,9 +16,6 @@ use crate::receiver::{Datagram, Details, Receiver};
 use crate::sender::{Pace, Sender};
 use crate::stamp::{Machine, Stamp};
 use crate::table::{dropped, is_unsent};
-use netbelt_base::helpers::{at, or_never, unix_time};
-use netbelt_base::latency::latency_histogram;
-use netbelt_wire::defaults::{UDP_MAX_DATAGRAM, UDP_RCVBUF, UDP_RECEIVE_BATCH};
 
 /// Default wait for an ICMP error from another machine. It covers a local network, and each call in a script pays it.
 const UDP_WAIT_ERROR: Duration = Duration::from_millis(20);
@@ -134,7 +134,8 @@ pub struct SendLoop {
 impl SendLoop {
     pub fn new(plan: Plan) -> Self {
         let machine = plan.run.and_then(|run| Machine::here().mark(run));
-        let (started, round_trips) = (Instant::now(), plan.run.map(|_| latency_histogram()));
+        let started = Instant::now();
+        let round_trips = plan.run.map(|_| latency_histogram());
         let totals = Totals {
             started,
             sent: 0,
@@ -172,8 +173,10 @@ impl SendLoop {
         let Plan { pace, limit, wait_reply, run, .. } = self.plan;
         let mut interrupt = pin!(interrupt);
         while matches!(self.phase, Phase::Sending) {
-            let (sent, ready, started) = (self.totals.sent, self.plan.payloads.len() as u64, self.totals.started);
-            if sent >= limit || self.plan.feeder.is_none() && ready == 0 {
+            let sent = self.totals.sent;
+            let ready = self.plan.payloads.len() as u64;
+            let started = self.totals.started;
+            if sent >= limit || (self.plan.feeder.is_none() && ready == 0) {
                 self.input_error.take().or((sent == 0).then_some(InputError::Empty)).map_or(Ok(()), Err)?;
                 self.stop_sending()?;
                 break;
@@ -181,7 +184,11 @@ impl SendLoop {
             let trial_end = self.update_path()?;
             let due = pace.map_or(u64::MAX, |pace| pace.due(started.elapsed()));
             let now = limit.min(due).saturating_sub(sent).min(ready) as usize;
-            let next = pace.filter(|_| now == 0 && ready > 0).and_then(|pace| started.checked_add(pace.time_of(sent)?));
+            let next = if now == 0 && ready > 0 {
+                pace.and_then(|pace| started.checked_add(pace.time_of(sent)?))
+            } else {
+                None
+            };
             let mut lines = Vec::new();
             let mut error = None;
             tokio::select! {
@@ -213,7 +220,10 @@ impl SendLoop {
                     for line in lines {
                         match line {
                             Ok(line) => self.plan.payloads.add(line),
-                            Err(bad) => (self.plan.feeder, self.input_error) = (None, Some(bad)),
+                            Err(bad) => {
+                                self.plan.feeder = None;
+                                self.input_error = Some(bad);
+                            }
                         }
                     }
                 }
@@ -251,7 +261,8 @@ impl SendLoop {
         interrupt: impl Future<Output = T>,
         mut on_reply: impl FnMut(&Datagram<'_>, Option<u64>, Option<Duration>),
     ) -> Result<Step<T>, SendError> {
-        let (Plan { sender, to, run, .. }, &Totals { sent, replies, .. }) = (&self.plan, &self.totals);
+        let Plan { sender, to, run, .. } = &self.plan;
+        let &Totals { sent, replies, .. } = &self.totals;
         let wanted = self.plan.replies.unwrap_or(if sender.is_to_many() { Replies::All } else { Replies::Count(sent) });
         let at_most = match wanted {
             Replies::Count(count) if replies >= count => {
@@ -370,13 +381,16 @@ impl SendLoop {
     fn stop_sending(&mut self) -> io::Result<()> {
         let wait = self.plan.wait_reply.unwrap_or_else(|| self.error_wait());
         let end = self.totals.last_sent_at.and_then(|last| last.checked_add(wait));
-        (self.phase, self.end) = (Phase::Waiting, Box::pin(at(end)));
+        self.phase = Phase::Waiting;
+        self.end = Box::pin(at(end));
         self.plan.sender.check()
     }
 
     /// Returns the header for a datagram that is about to be sent.
     fn stamp(&self) -> Option<Stamp> {
-        let (run, number, since) = (self.plan.run?, self.totals.sent, self.totals.started.elapsed());
+        let run = self.plan.run?;
+        let number = self.totals.sent;
+        let since = self.totals.started.elapsed();
         Some(Stamp { is_end: false, run, number, at: unix_time(), since, machine: self.machine })
     }
 

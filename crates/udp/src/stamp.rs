@@ -149,7 +149,8 @@ mod tests {
     proptest! {
         #[test]
         fn header_round_trips(is_end: bool, run: u64, number in 1..u64::MAX, at: u64, since: u64, mark: u64) {
-            let (at, since) = (Duration::from_nanos(at), Duration::from_nanos(since));
+            let at = Duration::from_nanos(at);
+            let since = Duration::from_nanos(since);
             let stamp = Stamp { is_end, run, number, at, since, machine: Some(mark).filter(|mark| *mark != 0) };
             prop_assert_eq!(Stamp::read(&stamp.bytes()), Some(stamp));
         }

@@ -49,7 +49,7 @@ impl Framing {
     pub fn payload(self, frame: &[u8]) -> &[u8] {
         match self {
             Self::Raw => frame,
-            Self::Lines => frame.strip_suffix(b"\n").unwrap_or(frame),
+            Self::Lines => frame.trim_suffix(b"\n"),
             Self::Length => &frame[PREFIX..],
         }
     }
@@ -126,18 +126,22 @@ impl Scanner {
     /// # Errors
     /// Fails if the first frame is too large. If a later frame is too large, the next call fails.
     pub fn whole(&mut self, arrived: &[u8]) -> Result<(usize, u64), FrameError> {
-        let (mut end, mut frames) = (0, 0);
+        let mut end = 0;
+        let mut frames = 0;
         // Within the limit of one line, no line is too large, and counting is much faster than finding each.
         if self.framing == Framing::Lines
             && let Some(new) = arrived.get(self.searched..arrived.len().min(self.max))
             && let Some(last) = memchr::memrchr(b'\n', new)
         {
-            (end, frames) =
-                (std::mem::take(&mut self.searched) + last + 1, memchr::memchr_iter(b'\n', new).count() as u64);
+            end = std::mem::take(&mut self.searched) + last + 1;
+            frames = memchr::memchr_iter(b'\n', new).count() as u64;
         }
         loop {
             match self.first(&arrived[end..]) {
-                Ok(Some(len)) => (end, frames) = (end + len, frames + 1),
+                Ok(Some(len)) => {
+                    end += len;
+                    frames += 1;
+                }
                 Err(error) if end == 0 => return Err(error),
                 Ok(None) | Err(_) => return Ok((end, frames)),
             }
@@ -158,7 +162,8 @@ mod tests {
     /// Feeds the parts of a stream to a scanner. Returns the payloads and the leftover bytes.
     fn receive<'a>(framing: Framing, max: usize, parts: impl Iterator<Item = &'a [u8]>) -> (Vec<Vec<u8>>, BytesMut) {
         let mut scanner = Scanner::new(framing, max);
-        let (mut buffer, mut arrived) = (BytesMut::new(), Vec::new());
+        let mut buffer = BytesMut::new();
+        let mut arrived = Vec::new();
         for part in parts {
             buffer.put_slice(part);
             while let Some(len) = scanner.first(&buffer).unwrap() {
@@ -187,7 +192,9 @@ mod tests {
                 payload
             }).collect();
             let mut stream = BytesMut::new();
-            payloads.iter().for_each(|payload| framing.put(&mut stream, payload));
+            for payload in &payloads {
+                framing.put(&mut stream, payload);
+            }
             let (arrived, rest) = receive(framing, 100, cut(&stream, &cuts));
             prop_assert!(rest.is_empty());
             if framing == Framing::Raw {
@@ -205,10 +212,14 @@ mod tests {
         ) {
             // Scan the stream in three ways: frame by frame, all at once, and in parts. Each way must find the same frames and errors.
             let mut one = Scanner::new(framing, 20);
-            let (mut end, mut count) = (0, 0);
+            let mut end = 0;
+            let mut count = 0;
             let first_error = loop {
                 match one.first(&bytes[end..]) {
-                    Ok(Some(len)) => (end, count) = (end + len, count + 1),
+                    Ok(Some(len)) => {
+                        end += len;
+                        count += 1;
+                    }
                     Ok(None) => break None,
                     Err(error) => break Some(error),
                 }
@@ -221,7 +232,9 @@ mod tests {
                 return Ok(());
             }
             let mut parts = Scanner::new(framing, 20);
-            let (mut buffer, mut taken, mut refused) = (Vec::new(), 0, false);
+            let mut buffer = Vec::new();
+            let mut taken = 0;
+            let mut refused = false;
             for part in cut(&bytes, &cuts) {
                 buffer.extend_from_slice(part);
                 while !refused && !buffer.is_empty() {

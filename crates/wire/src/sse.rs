@@ -91,7 +91,7 @@ impl Parser {
                 continue;
             }
             let (field, value) = line.split_once(':').unwrap_or((line, ""));
-            let value = value.strip_prefix(' ').unwrap_or(value);
+            let value = value.trim_prefix(' ');
             match field {
                 "id" if value == GONE => {} // the event `gone` precedes this id
                 "id" => self.message.id = Some(value.parse().map_err(|_| SseError::Id)?),

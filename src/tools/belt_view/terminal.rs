@@ -4,13 +4,13 @@ use std::collections::VecDeque;
 use std::io;
 
 use console::{Style, measure_text_width};
+use netbelt_base::helpers::at;
+use netbelt_cli::screen::Screen;
+use netbelt_client::view::{Frame, Health, Row, Watcher};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::tools::status_table::grid;
-use netbelt_base::helpers::at;
-use netbelt_cli::screen::Screen;
-use netbelt_client::view::{Frame, Health, Row, Watcher};
 
 /// Maximum number of events that the full-screen view keeps. No terminal has more rows.
 const MAX_EVENTS: usize = 200;
@@ -18,7 +18,8 @@ const HEADINGS: [&str; 9] = ["NODE", "ADDRESS", "STATE", "TERM", "LEADER", "COMM
 
 /// Shows the frames on the whole screen, until the user presses q or `end` has come.
 pub(super) async fn full_screen(mut watcher: Watcher, colours: bool, end: Option<Instant>) -> io::Result<()> {
-    let (quit, mut events) = (CancellationToken::new(), VecDeque::new());
+    let quit = CancellationToken::new();
+    let mut events = VecDeque::new();
     let mut screen = Screen::open(quit.clone())?;
     screen.draw(vec!["Waiting for the nodes".to_owned()])?;
     loop {
@@ -27,7 +28,9 @@ pub(super) async fn full_screen(mut watcher: Watcher, colours: bool, end: Option
             () = quit.cancelled() => return Ok(()),
             () = at(end) => return Ok(()),
         };
-        frame.events.iter().for_each(|event| events.push_front(timed_line(&event.ts, &event.text)));
+        for event in &frame.events {
+            events.push_front(timed_line(&event.ts, &event.text));
+        }
         events.truncate(MAX_EVENTS);
         let mut lines = table(&frame, colours);
         lines.extend([String::new(), "Events, newest first, in UTC. q ends the view.".to_owned()]);

@@ -3,17 +3,17 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use netbelt_base::helpers::at;
+use netbelt_cli::{Failure, Output, ready, signals};
+use netbelt_client::view::{Frame, POLL_INTERVAL, Watcher};
+use netbelt_node::http::monitoring::feed::Feed;
+use netbelt_node::http::monitoring::page::Page;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::args::Args;
 use super::document::{assemble, content_security_policy};
 use crate::tools::node::Listen;
-use netbelt_base::helpers::at;
-use netbelt_cli::{Failure, Output, ready, signals};
-use netbelt_client::view::{Frame, POLL_INTERVAL, Watcher};
-use netbelt_node::http::monitoring::feed::Feed;
-use netbelt_node::http::monitoring::page::Page;
 
 const NAME: &str = "belt-view";
 const PAGE: &str = include_str!("page.html");
@@ -29,7 +29,8 @@ const EMBEDDED_EVENTS: usize = 20;
 pub(super) async fn serve(args: &Args, mut watcher: Watcher, output: &Output) -> Result<(), Failure> {
     let stop = signals::stop_token()?;
     let ready_file = args.ready_file.as_deref();
-    let (listen, insecure) = (args.listen.as_deref(), args.insecure);
+    let listen = args.listen.as_deref();
+    let insecure = args.insecure;
     let place =
         Listen { tool: NAME, listen, port: None, default_port: 7070, allows_other_machines: insecure, ready_file };
     let may_be_exposed = |addr| {

@@ -5,10 +5,10 @@ use std::num::NonZeroU32;
 use std::pin::Pin;
 use std::time::Duration;
 
+use netbelt_cli::args;
 use tokio::time::Instant;
 
 use crate::guard::command::GuardedCommand;
-use netbelt_cli::args;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct CheckOptions {
@@ -66,7 +66,7 @@ impl Checks {
 
     /// Returns true if there is no `--check`, or if the latest check has passed.
     pub(super) const fn is_passing(&self) -> bool {
-        self.options.check.is_none() || self.has_passed && self.failures == 0
+        self.options.check.is_none() || (self.has_passed && self.failures == 0)
     }
 
     /// Waits for the verdict of the running check. Returns `None` when it is time to [`start`](Self::start) one. Cancel safe.
@@ -85,7 +85,8 @@ impl Checks {
 
     pub(super) fn start(&mut self, command: &GuardedCommand) {
         let Some(script) = &self.options.check else { return };
-        let (check, limit) = (command.check(script), self.options.check_timeout);
+        let check = command.check(script);
+        let limit = self.options.check_timeout;
         self.checked_at = Instant::now();
         self.running =
             Some(Box::pin(

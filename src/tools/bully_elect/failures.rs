@@ -123,7 +123,8 @@ impl Failures {
     }
 
     pub(super) fn clear(&mut self) {
-        (self.count, self.pardons) = (0, 0);
+        self.count = 0;
+        self.pardons = 0;
         self.publish();
     }
 

@@ -1,6 +1,7 @@
 //! Parses the command line of `bully-elect`, and runs a node or a subcommand.
 
 use clap::Subcommand;
+use netbelt_cli::{Common, Failure, Output, Tool};
 
 use super::args::{Args, NAME};
 use super::{serve, status};
@@ -8,7 +9,6 @@ use crate::guard::watchdog::{GUARD, LAUNCH};
 use crate::tools::guard::{self, GuardOptions, LaunchOptions};
 use crate::tools::invocation::node_invocation;
 use crate::tools::{keygen, status_table};
-use netbelt_cli::{Common, Failure, Output, Tool};
 
 #[derive(Debug, Subcommand)]
 enum Action {

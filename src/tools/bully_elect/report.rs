@@ -1,13 +1,13 @@
 //! Prints the events of the election and of the command, as text or as JSON.
 
+use netbelt_cli::events::Events;
+use netbelt_cli::{Failure, Output};
 use netbelt_client::documents::stamped;
+use netbelt_protocols::bully::{Event, Id, Rule, Term};
 use serde_json::{Value, json};
 
 use super::supervisor::{EndedBy, Report};
 use crate::guard::protocol::CommandExit;
-use netbelt_cli::events::Events;
-use netbelt_cli::{Failure, Output};
-use netbelt_protocols::bully::{Event, Id, Rule, Term};
 
 /// Prints events without blocking on a slow reader. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -25,7 +25,8 @@ impl Reporter {
     }
 
     pub(super) fn event(&self, event: &Event, last_term: Term) {
-        let (id, rule) = (self.id, self.rule);
+        let id = self.id;
+        let rule = self.rule;
         match *event {
             Event::Election { reason } => {
                 let reason = reason.name(rule);

@@ -1,8 +1,12 @@
 //! Runs a `bully-elect` node and its command.
 
+use netbelt_cli::{Failure, Kind, Output, ready, signals};
+use netbelt_node::bully::api::name_of;
 use netbelt_node::bully::start;
 use netbelt_node::bully::start::Config;
 use netbelt_node::runtime::{Error, Site};
+use netbelt_protocols::bully::{Event, Term};
+use netbelt_wire::defaults::DRAIN;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -13,10 +17,6 @@ use super::standby::Standby;
 use super::supervisor::{Supervisor, SupervisorContext};
 use crate::tools::guard::check_program;
 use crate::tools::node::{Listen, node_failure};
-use netbelt_cli::{Failure, Kind, Output, ready, signals};
-use netbelt_node::bully::api::name_of;
-use netbelt_protocols::bully::{Event, Term};
-use netbelt_wire::defaults::DRAIN;
 
 /// Allows for the elections that a node has missed.
 const UNSEEN_TERMS: u64 = 1000;
@@ -47,14 +47,15 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     };
     let site = listen.site((Some(name_of(args.id)), args.data_dir()), "PEER_IDS", &stop, refuse_exposed).await?;
     let Args { moved, peers_have_no_data, grace, .. } = args;
-    let (addr, mut site) =
-        (site.addr, Site { moved, peers_have_no_data, may_cut: args.cut, stop: shutdown.clone(), ..site });
+    let addr = site.addr;
+    let mut site = Site { moved, peers_have_no_data, may_cut: args.cut, stop: shutdown.clone(), ..site };
     args.security.apply(&mut site)?;
     // If the leader runs a command, stdout is reserved for that command and events go to stderr. JSON events always go to stdout.
     let output = if args.command.is_empty() { output } else { &output.beside(args.common.quiet) };
     let reporter = Reporter::start(output, args.id, args.rule)?;
 
-    let ((to_supervisor, events), (command_state, command)) = (mpsc::unbounded_channel(), watch::channel(None));
+    let (to_supervisor, events) = mpsc::unbounded_channel();
+    let (command_state, command) = watch::channel(None);
     let peers = args.others().map(|(id, addr)| (id, addr.to_owned())).collect();
     let mut failures = Failures::new(&args.command, args.restart);
     if !args.command.is_empty() {

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use netbelt_client::Client;
+use netbelt_client::documents::{BullyStatus, read};
 use netbelt_client::tls::Keyring;
 use netbelt_node::net::driver::Handle;
 use netbelt_protocols::bully::{Bully, Config, Id, RoleName};
 
 use super::args::NAME;
 use super::pardon::Evidence;
-use netbelt_client::documents::{BullyStatus, read};
 
 pub(super) struct Standby {
     config: Config,
@@ -29,7 +29,9 @@ impl Standby {
     pub(super) fn new(config: &Config, peers: BTreeMap<Id, String>, keyring: Option<&Arc<Keyring>>) -> Self {
         let with_client = |(id, addr): (Id, String)| {
             let mut client = Client::new([&addr]);
-            (client.server, client.keyring, client.status_timeout) = (NAME, keyring.cloned(), config.timeout);
+            client.server = NAME;
+            client.keyring = keyring.cloned();
+            client.status_timeout = config.timeout;
             (id, (addr, client))
         };
         Self {
@@ -66,7 +68,8 @@ impl Standby {
     }
 
     pub(super) fn on_leader(&mut self, leader: Id) {
-        (self.is_leader_idle, self.was_leader_healthy) = (false, false);
+        self.is_leader_idle = false;
+        self.was_leader_healthy = false;
         if self.peers.contains_key(&leader) {
             self.successors.insert(leader);
         } else {
@@ -130,7 +133,8 @@ impl Standby {
                 for (peer, (addr, client)) in peers.iter().filter(|(peer, _)| live.contains(peer)) {
                     let Ok(status) = client.status(addr).await else { continue };
                     let Some(failed_runs) = read::<BullyStatus>(&status.json).failed_runs else { continue };
-                    let tenure = status.leader_for_ms.filter(|_| status.is_leader()).map(Duration::from_millis);
+                    let tenure =
+                        if status.is_leader() { status.leader_for_ms.map(Duration::from_millis) } else { None };
                     if evidence.record(*peer, failed_runs, tenure) {
                         let preferred = evidence.failed_peers().filter(|other| rule.prefers(*other, id));
                         return timeout * (1 + preferred.count() as u32);

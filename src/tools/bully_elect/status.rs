@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+use netbelt_cli::signals::interruptible;
+use netbelt_cli::{Failure, Kind, Output, args};
+use netbelt_protocols::bully::Id;
+use netbelt_wire::defaults::{STATUS_TIMEOUT, WAIT_PAUSE};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -9,10 +13,6 @@ use super::args::{NAME, id};
 use crate::tools::client;
 use crate::tools::key_options::KeyFiles;
 use crate::tools::status_table::{StatusTable, cell};
-use netbelt_cli::signals::interruptible;
-use netbelt_cli::{Failure, Kind, Output, args};
-use netbelt_protocols::bully::Id;
-use netbelt_wire::defaults::{STATUS_TIMEOUT, WAIT_PAUSE};
 
 pub(super) const EXAMPLES: &str = "Examples:\n  \
     bully-elect status 127.0.0.1:7101 127.0.0.1:7102 127.0.0.1:7103\n  \
@@ -59,7 +59,8 @@ pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), F
     let mut client = client::new(std::slice::from_ref(&options.node), NAME, &options.keys)?;
     interruptible(async {
         let deadline = Instant::now() + options.timeout;
-        let (mut last, mut has_answered) = ("the time was too short for an answer".to_owned(), false);
+        let mut last = "the time was too short for an answer".to_owned();
+        let mut has_answered = false;
         let wanted = options.leader.map_or_else(|| "a leader".to_owned(), |id| format!("node {id} as the leader"));
         loop {
             let timeout = STATUS_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
@@ -77,7 +78,7 @@ pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), F
                 },
                 Err(error) if error.is_key_mismatch() => return Err(client::status_failure(error)),
                 // Near the deadline, a request gets a very short timeout and may fail only because of that. Do not report such an error.
-                Err(error) if timeout == STATUS_TIMEOUT || timeout >= WAIT_PAUSE && !has_answered => {
+                Err(error) if timeout == STATUS_TIMEOUT || (timeout >= WAIT_PAUSE && !has_answered) => {
                     last = error.to_string();
                 }
                 Err(_) => {}

@@ -143,11 +143,14 @@ impl SupervisorContext {
 
 impl Supervisor {
     pub(super) fn new(args: &Args, failures: Failures, standby: Standby, node: SupervisorContext) -> Self {
-        let (config, spec) = (args.config(), command_spec(args));
+        let config = args.config();
+        let spec = command_spec(args);
         spec.iter().for_each(CommandSpec::warn_of_survivors);
-        let (lease, adopts_orphans) = (config.lease(), spec.is_some() && adopt_orphans());
+        let lease = config.lease();
+        let adopts_orphans = spec.is_some() && adopt_orphans();
         let (lease_sender, lease_receiver) = watch::channel(None);
-        let (watch_handle, epoch) = (node.handle.clone(), node.epoch);
+        let watch_handle = node.handle.clone();
+        let epoch = node.epoch;
         // Publish the end time of the leader's lease after every state machine step, so that the guard process learns of renewals promptly.
         tokio::spawn(async move {
             let publish_lease = move |machine: &Bully| {

@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-
-use crate::tools::remedies::of_dht;
-use crate::tools::user_dir;
 use netbelt_cli::{Common, Failure, OrFail, Output, args, signals};
 use netbelt_node::dht::{self, Client, Config, Notice};
 use netbelt_protocols::kademlia::{Event, Item};
+
+use crate::tools::remedies::of_dht;
+use crate::tools::user_dir;
 
 mod trace;
 
@@ -79,7 +79,9 @@ impl NetworkOptions {
         work: impl AsyncFnOnce(&Client) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let mut config = Config::new(self.entrance.names());
-        (config.listen, config.timeout, config.min_copies) = (self.listen.clone(), self.timeout, min_copies);
+        config.listen = self.listen.clone();
+        config.timeout = self.timeout;
+        config.min_copies = min_copies;
         config.node_cache = data_directory().map(|directory| directory.join("dht-nodes.json"));
         let output = output.clone();
         let trace = move |notice: Notice<'_>| {
@@ -120,7 +122,8 @@ pub(super) fn save(path: Option<&Path>, items: &[Item]) -> Result<(), Failure> {
 
 /// Returns a callback that shows the chunks of a large value as a bar on a terminal. Dropping it clears the bar.
 pub(super) fn progress(common: &Common) -> impl FnMut(usize, usize) {
-    let (is_live, mut bar) = (std::io::stderr().is_terminal() && !common.json && !common.quiet, None);
+    let is_live = std::io::stderr().is_terminal() && !common.json && !common.quiet;
+    let mut bar = None;
     move |done, all| match &bar {
         None if is_live && all > 0 => {
             let style = ProgressStyle::with_template("[{bar:30}] {pos}/{len} chunks, {elapsed}");

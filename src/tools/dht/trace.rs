@@ -2,14 +2,13 @@
 
 use std::io::Write;
 
-use netbelt_base::helpers::nanoseconds;
-use serde_json::json;
-
 use netbelt_base::escape::escaped;
+use netbelt_base::helpers::nanoseconds;
 use netbelt_base::stdio;
 use netbelt_cli::Output;
 use netbelt_cli::measure::{microseconds, time};
 use netbelt_protocols::kademlia::Hop;
+use serde_json::json;
 
 /// Prints one queried node. The JSON form goes to stdout. The text form goes to stderr, because stdout is reserved for the value.
 pub(super) fn print_hop(hop: &Hop, output: &Output) {

@@ -1,15 +1,14 @@
 //! Prints the events of a node as text or as JSON.
 
-use netbelt_os::lock::Mutex;
 use std::time::Duration;
-
-use serde_json::{Value, json};
-use tokio::time::Instant;
 
 use netbelt_base::helpers::counted;
 use netbelt_cli::events::Events;
 use netbelt_cli::{Failure, Output};
+use netbelt_os::lock::Mutex;
 use netbelt_protocols::kademlia::{Event, Family, Id, Kademlia};
+use serde_json::{Value, json};
+use tokio::time::Instant;
 
 /// Minimum interval between warnings that the store is full.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -42,7 +41,8 @@ impl Reporter {
     pub(super) fn event(&self, event: &Event) {
         match event {
             Event::Bootstrapped { family, nodes } => {
-                let (network, nodes) = (network(*family), *nodes);
+                let network = network(*family);
+                let nodes = *nodes;
                 self.put(
                     || json!({ "event": "bootstrapped", "network": network, "nodes": nodes }),
                     || format!("joined the {network} network: {} known", counted(nodes as u64, "node")),
@@ -106,8 +106,12 @@ impl Reporter {
     /// Prints the totals since the start: a `summary` event if `interrupted` is set, and otherwise an `interval` event. `undecodable` is the
     /// number of datagrams that could not be decoded.
     pub(super) fn totals(&self, interrupted: Option<bool>, node: &Kademlia, undecodable: u64) {
-        let (counts, (values, announcements), nodes) = (node.counts(), node.kept(), node.contacts().count());
-        let (queries, malformed, rejected) = (counts.queries, counts.malformed + undecodable, counts.rejected);
+        let counts = node.counts();
+        let (values, announcements) = node.kept();
+        let nodes = node.contacts().count();
+        let queries = counts.queries;
+        let malformed = counts.malformed + undecodable;
+        let rejected = counts.rejected;
         let json = || {
             let mut json = json!({
                 "event": "interval", "seconds": self.started.elapsed().as_secs_f64(), "queries": queries, "malformed": malformed,

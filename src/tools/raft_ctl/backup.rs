@@ -2,14 +2,14 @@
 
 use std::path::PathBuf;
 
-use serde_json::json;
-
-use crate::tools::backup_target::{BackupTarget, is_stdout};
-use crate::tools::remedies::{of_backup, of_client};
 use netbelt_cli::signals::interruptible;
 use netbelt_cli::{Failure, Kind, Output};
 use netbelt_client::{BackupInfo, Client, Error};
 use netbelt_node::raft::admin::backup::copy;
+use serde_json::json;
+
+use crate::tools::backup_target::{BackupTarget, is_stdout};
+use crate::tools::remedies::{of_backup, of_client};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
@@ -41,7 +41,8 @@ impl Options {
 pub(super) async fn run(mut client: Client, options: &Options, output: &Output) -> Result<(), Failure> {
     let Some(out) = &options.out else { return interruptible(compact(&client, output)).await };
     client.stale = options.stale;
-    let (file, mut bytes) = (out.display().to_string(), 0);
+    let file = out.display().to_string();
+    let mut bytes = 0;
     let result = interruptible(async {
         let mut target = BackupTarget::open(out, output)?;
         let mut download = client.backup().await.map_err(|error| match error {

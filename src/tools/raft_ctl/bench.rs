@@ -3,17 +3,16 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use netbelt_base::escape::escaped;
+use netbelt_cli::measure::{Measured, Period};
+use netbelt_cli::{Failure, Kind, Output, measure};
+use netbelt_client::Client;
+use netbelt_node::raft::admin::bench::{Load, ResponseStats, Tally};
+use netbelt_wire::defaults::MAX_VALUE_BYTES;
 use serde_json::{Value, json};
 
 use super::status;
 use crate::tools::remedies::of_client;
-use netbelt_base::escape::escaped;
-use netbelt_cli::measure;
-use netbelt_cli::measure::{Measured, Period};
-use netbelt_cli::{Failure, Kind, Output};
-use netbelt_client::Client;
-use netbelt_node::raft::admin::bench::{Load, ResponseStats, Tally};
-use netbelt_wire::defaults::MAX_VALUE_BYTES;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Options {
@@ -56,7 +55,8 @@ pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> 
     let tally = Rc::new(RefCell::new(Tally::default()));
     let clients =
         Load { clients, reads, value_bytes: value, keys, leader }.start(client, &tally).await.map_err(of_client)?;
-    let (start, done) = (|| tally.borrow_mut().measure(true), || tally.borrow().operations());
+    let start = || tally.borrow_mut().measure(true);
+    let done = || tally.borrow().operations();
     let Measured { seconds, signal } = period.run("operations", output, start, done, None, |_| Ok(())).await?;
     tally.borrow_mut().measure(false);
     drop(clients);
@@ -86,7 +86,8 @@ fn report(options: &Options, tally: &Tally, seconds: f64, signal: Option<u8>, ou
         }
         measure::quantiles(&mut summary, &format!("{name}_"), times);
         summary[format!("{name}_pause_us")] = Value::from(longest_pause.as_micros() as u64);
-        let (rate, quantiles) = (rate(times.len()).unwrap_or_default(), measure::quantiles_text(times));
+        let rate = rate(times.len()).unwrap_or_default();
+        let quantiles = measure::quantiles_text(times);
         let longest_pause = measure::time(longest_pause.as_nanos() as u64);
         lines.push(format!("{name:>6}s {rate:>9.0}/s  {quantiles}  pause {longest_pause}"));
     }

@@ -1,8 +1,9 @@
 //! The remedies for failed writes and changes of members. `of_client` converts the other errors of the client.
 
-use crate::tools::remedies::of_client;
 use netbelt_cli::{Code, Failure, Kind};
 use netbelt_client::Error;
+
+use crate::tools::remedies::of_client;
 
 pub(super) fn of_write(error: Error) -> Failure {
     let remedy = if matches!(error, Error::Unavailable(_)) { "; nothing was done" } else { "" };

@@ -3,6 +3,10 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
+use netbelt_base::escape::escaped;
+use netbelt_cli::events::Events;
+use netbelt_cli::{Code, Failure, Kind, Output, args};
+use netbelt_client::{Lock, LockOptions};
 use serde_json::{Value, json};
 
 use crate::guard::command::CommandSpec;
@@ -10,10 +14,6 @@ use crate::guard::once;
 use crate::guard::once::{Children, Outcome, Signals};
 use crate::guard::protocol::CommandExit;
 use crate::guard::watchdog::Error;
-use netbelt_base::escape::escaped;
-use netbelt_cli::events::Events;
-use netbelt_cli::{Code, Failure, Kind, Output, args};
-use netbelt_client::{Lock, LockOptions};
 
 /// SIGKILL comes this part of the time to live before the lease can end, because killing takes time and clocks drift.
 const MARGINS_PER_TTL: u32 = 10;
@@ -21,7 +21,8 @@ const MARGINS_PER_TTL: u32 = 10;
 const LOST_RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) fn ttl(text: &str) -> Result<Duration, String> {
-    let (ttl, least) = (args::duration(text)?, LockOptions::MIN_TTL);
+    let ttl = args::duration(text)?;
+    let least = LockOptions::MIN_TTL;
     if ttl >= least { Ok(ttl) } else { Err(format!("at least {least:?}")) }
 }
 
@@ -44,7 +45,9 @@ impl<'a> Reporter<'a> {
     /// Prints `text` unless it is empty, or else the event with its `fields`.
     pub(super) fn print(&self, event: &str, fields: &[(&str, Value)], text: &str) {
         let mut json = json!({ "event": event, "lock": self.name });
-        fields.iter().for_each(|(name, value)| json[name] = value.clone());
+        for (name, value) in fields {
+            json[name] = value.clone();
+        }
         if self.is_json {
             self.events.put(json.to_string());
         } else if !text.is_empty() {
@@ -89,7 +92,8 @@ pub(super) async fn run_command(
         shares_group: once::has_terminal(),
         restarts: false,
     };
-    let (mut expiry, lead) = (lock.expiry(), grace + ttl / MARGINS_PER_TTL);
+    let mut expiry = lock.expiry();
+    let lead = grace + ttl / MARGINS_PER_TTL;
     let Some(first) = *expiry.borrow_and_update() else { return Ok(None) };
     let renewal = async || {
         expiry.changed().await.ok()?;
@@ -138,7 +142,8 @@ pub(super) async fn release(
     effect: &str,
     reporter: &Reporter<'_>,
 ) -> Result<(), Failure> {
-    let (name, fields) = (escaped(reporter.name), fields(&lock));
+    let name = escaped(reporter.name);
+    let fields = fields(&lock);
     if matches!(code, Ok(None)) {
         reporter.print("lost", &fields, "");
         let why = if lock.expiry().borrow().is_some() {

@@ -3,17 +3,17 @@
 use std::cell::Cell;
 use std::path::PathBuf;
 
-use serde_json::{Value, json};
-use tokio_util::sync::CancellationToken;
-
-use super::restore::progress_bar;
-use crate::tools::remedies::of_client;
 use netbelt_cli::signals::Signals;
 use netbelt_cli::{Code, Failure, Kind, OrFail, Output};
 use netbelt_client::Client;
 use netbelt_node::net::x509;
 use netbelt_node::raft::admin::import;
 use netbelt_node::raft::admin::import::{Access, Endpoint, ImportError, Progress};
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+
+use super::restore::progress_bar;
+use crate::tools::remedies::of_client;
 
 const PERMISSION_DENIED: u8 = 7;
 const ADD_AUTHORITY: &str =
@@ -96,7 +96,9 @@ pub(super) async fn run(client: &Client, options: Options, output: &Output) -> R
         identity: cert.zip(key),
         user,
     };
-    let (mut signals, switch, bar) = (Signals::install()?, CancellationToken::new(), progress_bar(0, output));
+    let mut signals = Signals::install()?;
+    let switch = CancellationToken::new();
+    let bar = progress_bar(0, output);
     let latest = Cell::new(None::<Progress>);
     let is_copied = |progress: Option<Progress>| progress.is_some_and(|progress| progress.revision.is_some());
     let report = |progress: Progress| {
@@ -163,8 +165,8 @@ fn event(name: &str, Progress { keys, leases, changes, revision, .. }: Progress)
 
 fn print(json: &Value, progress: Progress, advice: &str, output: &Output) -> Result<(), Failure> {
     let Progress { keys, leases, changes, revision, .. } = progress;
-    let (changes, revision) =
-        (if changes > 0 { format!(", {changes} changes") } else { String::new() }, revision.unwrap_or(0));
+    let changes = if changes > 0 { format!(", {changes} changes") } else { String::new() };
+    let revision = revision.unwrap_or(0);
     output.result(json, || {
         format!("{keys} keys{changes} and {leases} leases imported, up to revision {revision}{advice}")
     })

@@ -6,9 +6,7 @@ use std::io::{self, Read};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
-
-use netbelt_base::stdio;
-use netbelt_base::{text, threads};
+use netbelt_base::{stdio, text, threads};
 use netbelt_cli::{Failure, Kind, OrFail};
 use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
@@ -53,7 +51,8 @@ async fn read(path: OsString, what: &str, most: usize) -> Result<Vec<u8>, Failur
     let (bytes, rest) =
         read.await.or_fail(kind).map_err(|failure| failure.context(format!("cannot read the {what} from {name}")))?;
     if bytes.len() > most {
-        let (more, size) = (if rest == MAX_COUNTED { "more than " } else { "" }, bytes.len() as u64 + rest);
+        let more = if rest == MAX_COUNTED { "more than " } else { "" };
+        let size = bytes.len() as u64 + rest;
         let message = format!("a {what} has at most {most} bytes ({} MiB), and {name} has {more}{size}", most >> 20);
         return Err(Failure::new(Kind::Peer, message)); // same exit code as a rejection by the node
     }

@@ -6,17 +6,17 @@ use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
 
 use clap::ArgAction;
+use netbelt_base::escape::{escaped_bytes, harmless_bytes};
+use netbelt_cli::{Failure, Output, args};
+use netbelt_client::binary::with_bytes;
+use netbelt_client::{Client, Condition, Item, LeaseId, Lifetime};
+use netbelt_wire::defaults::{LIST_LIMIT, MAX_LIST_LIMIT};
 use serde_json::{Value, json};
 
 use super::failure::of_write;
 use super::input::{self, key};
 use super::spool::Spool;
 use crate::tools::remedies::of_client;
-use netbelt_base::escape::{escaped_bytes, harmless_bytes};
-use netbelt_cli::{Failure, Output, args};
-use netbelt_client::binary::with_bytes;
-use netbelt_client::{Client, Condition, Item, LeaseId, Lifetime};
-use netbelt_wire::defaults::{LIST_LIMIT, MAX_LIST_LIMIT};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Set {
@@ -180,11 +180,14 @@ fn not_found(key: &[u8]) -> Failure {
 /// Lists the keys at one version. The pages are spooled, because a slow reader would let the store compact that version.
 pub(super) async fn list(mut client: Client, options: &List, output: &Output) -> Result<(), Failure> {
     client.stale = options.read.stale;
-    let (mut left, mut after, mut version) = (options.limit.unwrap_or(usize::MAX), None, options.read.at);
+    let mut left = options.limit.unwrap_or(usize::MAX);
+    let mut after = None;
+    let mut version = options.read.at;
     let most = if options.limit.is_some() { LIST_LIMIT } else { MAX_LIST_LIMIT };
     let mut spool = Spool::new(output);
     while left > 0 {
-        let (prefix, limit) = (options.prefix.as_bytes(), left.min(most));
+        let prefix = options.prefix.as_bytes();
+        let limit = left.min(most);
         let page = if options.keys {
             client.page_of_keys(prefix, after.as_deref(), limit, version).await
         } else {
@@ -200,7 +203,8 @@ pub(super) async fn list(mut client: Client, options: &List, output: &Output) ->
         let lines: String = page.items.iter().map(|item| line(item) + "\n").collect();
         spool.add(lines).await?;
         left = if page.next.is_some() { left.saturating_sub(page.items.len()) } else { 0 };
-        (after, version) = (page.next, page.version);
+        after = page.next;
+        version = page.version;
     }
     spool.print().await
 }

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use humantime::format_duration;
-use serde_json::{Value, json};
-
-use super::failure::of_write;
-use crate::tools::remedies::of_client;
 use netbelt_base::escape::escaped_bytes;
 use netbelt_cli::signals::interruptible;
 use netbelt_cli::{Code, Failure, Kind, Output, args};
 use netbelt_client::binary::with_bytes;
 use netbelt_client::{Client, Lease, LeaseId};
+use serde_json::{Value, json};
+
+use super::failure::of_write;
+use crate::tools::remedies::of_client;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
@@ -106,7 +106,7 @@ async fn act(client: &Client, action: Action, renewals: &mut u64, output: &Outpu
             }
         }
         Action::Revoke { id } => {
-            client.revoke(id).await.map_err(of_write)?.then_some(()).ok_or_else(|| not_found(id))?;
+            client.revoke(id).await.map_err(of_write)?.ok_or_else(|| not_found(id))?;
             output.result(&json!({ "lease": id, "revoked": true }), || format!("revoked {id}"))
         }
         Action::Show { id, .. } => {

@@ -3,6 +3,12 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
+use netbelt_base::escape::{escaped, escaped_bytes};
+use netbelt_cli::signals::interruptible;
+use netbelt_cli::{Code, Failure, Kind, OrFail, Output, args};
+use netbelt_client::binary::with_bytes;
+use netbelt_client::{Client, Contender, Lock, LockOptions};
+use netbelt_protocols::kv::lock::MAX_NAME_BYTES;
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -10,12 +16,6 @@ use super::holder::{self, Job, Reporter};
 use crate::guard::once::{Children, Signals};
 use crate::tools::guard::check_program;
 use crate::tools::remedies::of_client;
-use netbelt_base::escape::{escaped, escaped_bytes};
-use netbelt_cli::signals::interruptible;
-use netbelt_cli::{Code, Failure, Kind, OrFail, Output, args};
-use netbelt_client::binary::with_bytes;
-use netbelt_client::{Client, Contender, Lock, LockOptions};
-use netbelt_protocols::kv::lock::MAX_NAME_BYTES;
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
@@ -109,9 +109,11 @@ async fn acquire(
     reporter: &Reporter<'_>,
 ) -> Result<Option<Lock>, Failure> {
     let mut settings = LockOptions::default();
-    (settings.ttl, settings.value) = (options.ttl, options.value.clone().unwrap_or_default().into());
+    settings.ttl = options.ttl;
+    settings.value = options.value.clone().unwrap_or_default().into();
     settings.wait = options.no_wait.then_some(Duration::ZERO).or(options.wait);
-    let (mut signal, mut has_waited) = (None, false);
+    let mut signal = None;
+    let mut has_waited = false;
     let on_wait = |previous: &str| {
         if !std::mem::replace(&mut has_waited, true) {
             let text = format!("waiting for the lock {}, behind {}", escaped(&options.name), escaped(previous));

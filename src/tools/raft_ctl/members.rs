@@ -1,13 +1,13 @@
 //! `raft-ctl members`, `raft-ctl transfer` and `raft-ctl cut`.
 
 use clap::Subcommand;
+use netbelt_cli::{Failure, Kind, Output, args};
+use netbelt_client::{Added, Client, Error, Request};
+use netbelt_wire::node_id::NodeId;
 use serde_json::json;
 
 use super::failure::of_members;
 use crate::tools::status_table::cell;
-use netbelt_cli::{Failure, Kind, Output, args};
-use netbelt_client::{Added, Client, Error, Request};
-use netbelt_wire::node_id::NodeId;
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(

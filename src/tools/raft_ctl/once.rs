@@ -7,6 +7,10 @@ use std::cell::Cell;
 use std::ffi::OsString;
 use std::time::Duration;
 
+use netbelt_base::escape::escaped;
+use netbelt_base::helpers::{timestamp, unix_time};
+use netbelt_cli::{Code, Failure, Kind, OrFail, Output, args};
+use netbelt_client::{Client, Error, Field, Lock, LockOptions, Op, Relation, Txn};
 use tokio::time::{Instant, sleep};
 
 use super::holder::{self, Job, Reporter};
@@ -14,10 +18,6 @@ use super::record::{Record, Round, Run, Status};
 use crate::guard::once::{Children, Signals};
 use crate::tools::guard::check_program;
 use crate::tools::remedies::of_client;
-use netbelt_base::escape::escaped;
-use netbelt_base::helpers::{timestamp, unix_time};
-use netbelt_cli::{Code, Failure, Kind, OrFail, Output, args};
-use netbelt_client::{Client, Error, Field, Lock, LockOptions, Op, Relation, Txn};
 
 const MINUTE: u64 = 60;
 const MAX_NAME_BYTES: usize = 200;

@@ -5,10 +5,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use serde_json::json;
-
-use crate::tools::backup_source;
-use crate::tools::remedies::{of_client, of_restore};
 use netbelt_base::threads;
 use netbelt_cli::signals::Signals;
 use netbelt_cli::{Failure, Kind, OrFail, Output};
@@ -17,6 +13,10 @@ use netbelt_node::identity::random_id::RandomId;
 use netbelt_node::raft::admin::backup::{Backup, Contents, RestoreError};
 use netbelt_node::raft::admin::restore;
 use netbelt_node::raft::admin::restore::Restored;
+use serde_json::json;
+
+use crate::tools::backup_source;
+use crate::tools::remedies::{of_client, of_restore};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "The restore is atomic. raft-node restore creates a new cluster instead.\n\n\
@@ -57,7 +57,9 @@ pub(super) async fn verify(options: &Verify, output: &Output) -> Result<(), Fail
         error => of_restore(error),
     })?;
     let Contents { header, may_be_stale, .. } = contents;
-    let (keys, leases, memory) = (contents.keys(), contents.leases(), contents.memory());
+    let keys = contents.keys();
+    let leases = contents.leases();
+    let memory = contents.memory();
     let file = options.file.display().to_string();
     let summary = json!({
         "event": "summary", "file": file, "keys": keys, "leases": leases, "version": header.version,

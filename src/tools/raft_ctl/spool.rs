@@ -2,10 +2,9 @@
 
 use std::io::{self, Read, Seek, Write};
 
-use tempfile::SpooledTempFile;
-
 use netbelt_base::threads;
 use netbelt_cli::{Failure, OrFail, Output};
+use tempfile::SpooledTempFile;
 
 /// More output waits in a temporary file, because this process may share its memory with a node.
 const MAX_MEMORY: usize = 8 << 20;

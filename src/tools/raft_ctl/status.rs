@@ -5,20 +5,19 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use console::Alignment::{Left, Right};
+use netbelt_base::address::resolve;
+use netbelt_base::escape::escaped;
+use netbelt_base::helpers::timestamp;
+use netbelt_cli::signals::Signals;
+use netbelt_cli::{Failure, Kind, Output, args, signals};
+use netbelt_client::{Client, Error, Status, Statuses};
+use netbelt_wire::defaults::STATUS_TIMEOUT;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::tools::client::has_answered;
 use crate::tools::remedies::of_client;
 use crate::tools::status_table::{Table, UNREACHABLE, cell};
-use netbelt_base::address::resolve;
-use netbelt_base::escape::escaped;
-use netbelt_base::helpers::timestamp;
-use netbelt_cli::signals;
-use netbelt_cli::signals::Signals;
-use netbelt_cli::{Failure, Kind, Output, args};
-use netbelt_client::{Client, Error, Status, Statuses};
-use netbelt_wire::defaults::STATUS_TIMEOUT;
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
@@ -49,7 +48,9 @@ pub(super) async fn run(
     }
     let nodes = signals::interruptible(async { Ok(distinct(&client).await) }).await?;
     if output.is_json() {
-        nodes.iter().try_for_each(|(addr, status)| output.line(&json_of(addr, status).to_string()))?;
+        for (addr, status) in &nodes {
+            output.line(&json_of(addr, status).to_string())?;
+        }
     } else {
         output.line(&table(&nodes).for_stdout())?;
     }
@@ -65,7 +66,8 @@ pub(super) async fn run(
 
 /// Omits the peer address of a node that has answered at its address for clients, who need not reach the former.
 async fn distinct(client: &Client) -> Statuses {
-    let (mut nodes, asked) = (client.statuses().await, client.nodes());
+    let mut nodes = client.statuses().await;
+    let asked = client.nodes();
     let repeated = asked.iter().filter_map(|addr| {
         let status = nodes.get(addr)?.as_ref().ok()?.raft();
         let own =
@@ -90,7 +92,8 @@ async fn remove_aliases(nodes: &mut Statuses, asked: &[String]) {
             // A running copy of a directory has its incarnation, but the peers reject it, so its state differs.
             let is_alike =
                 (&other.state, other.term, &other.health.text) == (&status.state, status.term, &status.health.text);
-            if is_alike && other.leader_id.is_some() && other.members.len() > 1 || is_same_place(addr, earlier).await {
+            if (is_alike && other.leader_id.is_some() && other.members.len() > 1) || is_same_place(addr, earlier).await
+            {
                 nodes.remove(addr);
             }
         }
@@ -303,7 +306,8 @@ mod tests {
 
     #[test]
     fn identical_warnings_are_merged_into_one_line() {
-        let (long, short) = ("the same reason ".repeat(10), "no leader");
+        let long = "the same reason ".repeat(10);
+        let short = "no leader";
         let status =
             |id: &str, health: &str| json!({ "nodeId": id, "leaderId": "n1", "health": health, "members": [] });
         let lines = warnings(&nodes(&[status("n1", &long), status("n2", short), status("n3", &long)]));

@@ -2,14 +2,14 @@
 
 use std::ffi::OsString;
 
+use netbelt_cli::{Failure, Kind, OrFail, Output};
+use netbelt_client::{Client, OpResult};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::failure::of_write;
 use super::input;
 use super::keys::{deleted_keys, row};
-use netbelt_cli::{Failure, Kind, OrFail, Output};
-use netbelt_client::{Client, OpResult};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = r#"A transaction is {"if":[COMPARE], "then":[OP], "else":[OP]}. Each part is optional.

@@ -3,10 +3,11 @@
 use std::fs::{self, File};
 use std::io::ErrorKind;
 
-use crate::tools::default_nodes;
 use netbelt_base::quote::quote;
 use netbelt_cli::{Failure, Kind};
 use netbelt_client::Error;
+
+use crate::tools::default_nodes;
 
 const SETTINGS: &str = "/etc/netbelt/raft-node.env";
 const KEY: &str = "/etc/netbelt/belt.key";
@@ -41,7 +42,7 @@ fn explain_with(failure: Failure, settings: &str) -> Failure {
     };
     let is_denied = |key| File::open(key).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied);
     let sudo = if key.is_some_and(is_denied) { "sudo " } else { "" };
-    let key = key.map(|key| format!(" --key-file {}", quote(key.as_bytes()))).unwrap_or_default();
+    let key = key.map_or_default(|key| format!(" --key-file {}", quote(key.as_bytes())));
     failure
         .remedy(format!(". For the unit raft-node, use {sudo}raft-ctl --nodes {}{key} status", quote(addr.as_bytes())))
 }

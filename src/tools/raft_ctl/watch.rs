@@ -3,15 +3,15 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 
-use serde_json::{Value, json};
-
-use crate::tools::remedies::of_client;
 use netbelt_base::escape::escaped_bytes;
 use netbelt_cli::batch::Batch;
 use netbelt_cli::signals::interruptible;
 use netbelt_cli::{Failure, Kind, Output, closed};
 use netbelt_client::binary::with_bytes;
 use netbelt_client::{Change, Client};
+use serde_json::{Value, json};
+
+use crate::tools::remedies::of_client;
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
@@ -36,10 +36,12 @@ pub(super) struct Options {
 
 /// Prints changes until `--count` is reached or a signal arrives, and then prints a summary.
 pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> Result<(), Failure> {
-    let (mut started, mut changes) = (None, 0_u64);
+    let mut started = None;
+    let mut changes = 0_u64;
     let batch = Batch::new(output);
     let follow = async {
-        let (prefix, after) = (options.prefix.as_bytes(), options.after);
+        let prefix = options.prefix.as_bytes();
+        let after = options.after;
         let watch = if options.previous {
             client.watch_with_previous(prefix, after).await
         } else {

@@ -2,18 +2,18 @@
 
 use std::net::SocketAddr;
 
-use netbelt_node::runtime::Site;
-use netbelt_node::runtime::reach::out_of_reach;
-use tokio_util::sync::CancellationToken;
-
-use super::args::Args;
-use crate::tools::node::Listen;
 use netbelt_base::address::LOOK_UP_TIMEOUT;
 use netbelt_cli::helpers::resolve;
 use netbelt_cli::{Failure, Kind, OrFail, Tool, origin};
 use netbelt_node::net::advertise::ServerAddress;
+use netbelt_node::runtime::Site;
+use netbelt_node::runtime::reach::out_of_reach;
 use netbelt_udp::socket::own_addresses;
 use netbelt_wire::defaults::CONNECT_TIMEOUT;
+use tokio_util::sync::CancellationToken;
+
+use super::args::Args;
+use crate::tools::node::Listen;
 
 impl Args {
     pub(super) async fn site(&self, stop: &CancellationToken) -> Result<Site, Failure> {

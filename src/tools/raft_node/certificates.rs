@@ -2,11 +2,10 @@
 
 use std::path::PathBuf;
 
+use netbelt_cli::{Failure, Kind, OrFail};
 use netbelt_client::tls::ciphers::Suites;
 use netbelt_node::net::x509::{Certificates, Paths};
 use netbelt_node::runtime::Site;
-
-use netbelt_cli::{Failure, Kind, OrFail};
 
 #[derive(Debug, clap::Args)]
 #[command(about = None, long_about = None)]

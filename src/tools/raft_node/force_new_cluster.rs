@@ -6,10 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use netbelt_base::helpers::unix_time;
+use netbelt_cli::helpers::entropy;
+use netbelt_cli::{Code, Failure, Kind, OrFail, Output, Tool};
 use netbelt_client::documents::stamped;
+use netbelt_client::tls::Keyring;
+use netbelt_client::{Client, Error};
+use netbelt_node::identity::data_dir::Remains;
+use netbelt_node::identity::random_id::{MemberAddr, RandomId};
 use netbelt_node::raft::start;
 use netbelt_node::raft::start::LogContents;
-use netbelt_protocols::raft::Seat;
+use netbelt_protocols::raft::{Checkpoint, HardState, Member, Position, Seat};
+use netbelt_protocols::replicated::PROTOCOL;
+use netbelt_wire::node_id::NodeId;
 use netbelt_wire::versions::skip_target;
 use serde_json::json;
 
@@ -17,27 +25,20 @@ use super::args::Args;
 use super::{dump, layout};
 use crate::tools::client;
 use crate::tools::node::{data_dir_failure, node_failure};
-use netbelt_cli::helpers::entropy;
-use netbelt_cli::{Code, Failure, Kind, OrFail, Output, Tool};
-use netbelt_client::tls::Keyring;
-use netbelt_client::{Client, Error};
-use netbelt_node::identity::data_dir::Remains;
-use netbelt_node::identity::random_id::{MemberAddr, RandomId};
-use netbelt_protocols::raft::{Checkpoint, HardState, Member, Position};
-use netbelt_protocols::replicated::PROTOCOL;
-use netbelt_wire::node_id::NodeId;
 
 /// Timeout of the status request to each of the other members.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Converts the data directory to that of a new single-node cluster.
 pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
-    let (id, dir) = (args.id(), layout::locate(&args.data_dir(), false)?);
+    let id = args.id();
+    let dir = layout::locate(&args.data_dir(), false)?;
     let keyring = args.peer_certificates.keyring()?.or(args.security.keys.keyring()?);
     let remains = Remains::take(&dir, Args::NAME, id.as_str()).map_err(data_dir_failure)?;
     let LogContents { machine, committed } = start::read(&remains).map_err(node_failure)?;
     let raft = machine.raft();
-    let (last, hard_state) = (raft.log().last(), raft.hard_state());
+    let last = raft.log().last();
+    let hard_state = raft.hard_state();
     let given = args.others().map(|peer| (peer.id, peer.addr.clone())).collect();
     let mut others = start::member_addrs(&remains, raft.configuration(), &given);
     let mut members = raft.configuration().members().clone();
@@ -61,13 +62,15 @@ pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
     others.retain(|name, _| *name != id && members.contains_key(name));
     check_other_members(id, cluster, last, &others, keyring.as_ref()).await?;
 
-    let (new_cluster, incarnation) = (RandomId(entropy()?), RandomId(entropy()?));
+    let new_cluster = RandomId(entropy()?);
+    let incarnation = RandomId(entropy()?);
     let is_reachable =
         |addr: &String| addr.parse().is_ok_and(|at: SocketAddr| at.port() != 0 && !at.ip().is_unspecified());
     let addr = args.advertise.clone().or_else(|| args.listen.clone().filter(is_reachable));
-    let addr = addr.unwrap_or_else(|| members.get(&id).map(|own| MemberAddr::of(&own.addr).addr).unwrap_or_default());
+    let addr = addr.unwrap_or_else(|| members.get(&id).map_or_default(|own| MemberAddr::of(&own.addr).addr));
     let own = MemberAddr { addr, incarnation: Some(incarnation) };
-    let (keys, version) = (state.store().len(), state.store().version());
+    let keys = state.store().len();
+    let version = state.store().version();
     let log = remains.new_log().map_err(data_dir_failure)?;
     let configuration = [(id, Member { voter: true, addr: own.to_string() })].into_iter().collect();
     let checkpoint = Checkpoint { hard_state: HardState { voted_for: None, ..hard_state }, last, configuration };
@@ -121,7 +124,8 @@ async fn check_other_members(
     let requests =
         others.iter().flat_map(|(name, addrs)| addrs.iter().map(move |addr| (name, addr))).map(|(name, addr)| {
             let (name, addr, mut client) = (*name, addr.clone(), Client::new([addr]));
-            (client.status_timeout, client.keyring) = (STATUS_TIMEOUT, keyring.cloned());
+            client.status_timeout = STATUS_TIMEOUT;
+            client.keyring = keyring.cloned();
             (name, addr.clone(), tokio::spawn(async move { client.status(&addr).await }))
         });
     for (name, addr, answer) in requests.collect::<Vec<_>>() {

@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use netbelt_cli::{Failure, Kind};
 use netbelt_node::identity::data_dir::{self, LayoutError};
 
 use crate::tools::node::node_failure;
-use netbelt_cli::{Failure, Kind};
 
 pub(super) fn locate(dir: &Path, is_etcd: bool) -> Result<PathBuf, Failure> {
     data_dir::locate(dir, is_etcd).map_err(failure)

@@ -1,7 +1,8 @@
 //! Parses the `--peer` option.
 
-use crate::tools::replica_node::peer;
 use netbelt_wire::node_id::{InvalidNodeId, NodeId};
+
+use crate::tools::replica_node::peer;
 
 /// A member from the `--peer` option.
 #[derive(Clone, Debug)]

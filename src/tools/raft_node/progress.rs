@@ -3,7 +3,6 @@
 use std::io::{self, IsTerminal};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-
 use netbelt_cli::{Output, bar};
 
 /// Shows the bar on a terminal until it is dropped.
@@ -22,10 +21,13 @@ impl Bar {
 
     /// Returns a [`Progress`](netbelt_node::raft::admin::progress::Progress) for another thread. It is cheap enough to be called for each key.
     pub(super) fn reporter(&self) -> impl FnMut(&'static str, u64, u64) + Send + use<> {
-        let (progress, mut current, mut next) = (self.0.clone(), "", 0);
+        let progress = self.0.clone();
+        let mut current = "";
+        let mut next = 0;
         move |step, done, total| {
             if step != current && !progress.is_finished() {
-                (current, next) = (step, 0);
+                current = step;
+                next = 0;
                 progress.set_length(total);
                 progress.set_message(step);
                 progress.reset();

@@ -6,22 +6,22 @@ use std::sync::mpsc;
 use std::thread;
 
 use netbelt_base::threads;
+use netbelt_cli::helpers::entropy;
+use netbelt_cli::{Code, Failure, Kind, OrFail, Output, args, signals};
 use netbelt_node::disk;
 use netbelt_node::identity::data_dir::{Fresh, Named, Origin};
 use netbelt_node::identity::random_id::{MemberAddr, RandomId};
 use netbelt_node::raft::start;
 use netbelt_node::raft::start::restored;
 use netbelt_node::runtime::Error;
+use netbelt_protocols::raft::{Configuration, Member, Record};
+use netbelt_protocols::replicated::PROTOCOL;
+use netbelt_wire::node_id::NodeId;
 use serde_json::json;
 
 use super::progress::Bar;
 use super::seeding::{Choices, Seeded, Seeding, Source};
 use crate::tools::node::{data_dir_failure, node_failure};
-use netbelt_cli::helpers::entropy;
-use netbelt_cli::{Code, Failure, Kind, OrFail, Output, args, signals};
-use netbelt_protocols::raft::{Configuration, Member, Record};
-use netbelt_protocols::replicated::PROTOCOL;
-use netbelt_wire::node_id::NodeId;
 
 /// How far the reading can go on while the disk flushes.
 const CHUNKS_AHEAD: usize = 16;
@@ -103,7 +103,8 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
 fn warn_of_other_directory(dir: &Path) {
     let of_server = PathBuf::from(std::env::var_os("ETCD_DATA_DIR").unwrap_or_default());
     if !of_server.as_os_str().is_empty() && of_server.canonicalize().ok() != dir.canonicalize().ok() {
-        let (dir, of_server) = (dir.display(), of_server.display());
+        let dir = dir.display();
+        let of_server = of_server.display();
         tracing::warn!(
             "restoring into {dir}, but ETCD_DATA_DIR is {of_server}. Move the data there before you start etcd"
         );
@@ -125,11 +126,13 @@ pub(super) async fn restore(plan: Plan, output: &Output) -> Result<(), Failure> 
     })?;
     warn_of_other_directory(&dir);
     let founders = others.into_iter().chain([(id, addr.clone())]).map(|(id, addr)| (id.to_string(), addr)).collect();
-    let (cluster, incarnation) = (RandomId(entropy()?), RandomId(entropy()?));
+    let cluster = RandomId(entropy()?);
+    let incarnation = RandomId(entropy()?);
     let own = MemberAddr { addr, incarnation: Some(incarnation) };
     let members: Configuration = [(id, Member { voter: true, addr: own.to_string() })].into_iter().collect();
     let bar = Bar::new(output);
-    let (mut on_verified, mut on_written) = (bar.reporter(), bar.reporter());
+    let mut on_verified = bar.reporter();
+    let mut on_written = bar.reporter();
     // Work on other threads, so that the runtime's thread can still handle signals.
     let verify = move || Ok(source.verify(choices, renumber, &mut on_verified));
     let seeding = threads::blocking("restore", verify).await.or_fail(Kind::Local)??;

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use netbelt_base::helpers::unix_time;
+use netbelt_cli::{Failure, Kind};
 use netbelt_node::raft::admin::backup::{Backup, Contents, warn_if_stale};
 use netbelt_node::raft::admin::etcd_file::{Keys, Snapshot, SnapshotError, is_database, is_from_netbelt};
 use netbelt_node::raft::admin::progress::Progress;
@@ -16,7 +17,6 @@ use netbelt_wire::versions::{LONG, skip_target};
 
 use crate::tools::backup_source;
 use crate::tools::remedies::of_restore;
-use netbelt_cli::{Failure, Kind};
 
 /// Keeps the revisions short enough for Lua.
 const MAX_BUMP: u64 = 10_000_000_000_000;
@@ -101,7 +101,8 @@ impl Source {
         }
         let mut backup = Backup::new(self.name, self.file);
         let contents = backup.verify_with(progress).map_err(of_restore)?;
-        let (revision, keys) = (contents.header.version.saturating_add(1), contents.keys());
+        let revision = contents.header.version.saturating_add(1);
+        let keys = contents.keys();
         let (_, fingerprint) = backup.seed(contents, |_| true).map_err(of_restore)?.expect("each chunk is taken");
         Ok([fingerprint >> 32, revision, keys, size])
     }
@@ -114,7 +115,9 @@ impl Source {
         let mut backup =
             Box::new(Backup::new(self.name.clone(), self.file).skip_hash_check(choices.hash.skip_hash_check));
         let contents = backup.verify_with(progress).map_err(of_restore)?;
-        let (keys, leases, memory) = (contents.keys(), contents.leases(), contents.memory());
+        let keys = contents.keys();
+        let leases = contents.leases();
+        let memory = contents.memory();
         let content = if choices.keep_revisions {
             Content::Backup { seed: bumped(contents.exact_seed(), choices.bump_revision), backup, contents }
         } else {
@@ -166,7 +169,8 @@ impl Seeding {
     ) -> Result<Seeded, Failure> {
         match self.content {
             Content::Skipping { mut backup, contents, skip_to } => {
-                let (mut done, total) = (0, backup.file_bytes().map_err(of_restore)?);
+                let mut done = 0;
+                let total = backup.file_bytes().map_err(of_restore)?;
                 let seeded = backup.seed(contents, |chunk| {
                     done += chunk.len() as u64;
                     progress("writing", done, total);
@@ -194,12 +198,13 @@ fn run_exact(
     mut take: impl FnMut(Bytes) -> bool,
     progress: Progress<'_>,
 ) -> Result<Seeded, Failure> {
-    let (version, keys) = (seed.version, seed.keys);
+    let version = seed.version;
+    let keys = seed.keys;
     let items = items.zip(0..).map(|(item, done)| {
         progress("writing", done, keys);
         item
     });
-    let fingerprint = restored::write_exact(seed, items, |chunk| take(chunk).then_some(()).ok_or_else(stopped))?;
+    let fingerprint = restored::write_exact(seed, items, |chunk| take(chunk).ok_or_else(stopped))?;
     Ok(Seeded { entries: ExactSeed::entries(cluster), fingerprint, version })
 }
 

@@ -1,9 +1,8 @@
 //! The errors of `dht-node`, `dht-put` and `dht-get`.
 
-use netbelt_node::dht::Error;
-
 use netbelt_cli::helpers::bind_failure;
 use netbelt_cli::{Code, Failure, Kind};
+use netbelt_node::dht::Error;
 
 pub(crate) fn of_dht(error: Error) -> Failure {
     let (kind, remedy) = match error {

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use netbelt_cli::Failure;
 use netbelt_client::Client;
 use netbelt_client::tls::Keyring;
 use netbelt_node::identity::data_dir::Remains;
+use netbelt_protocols::replica::Rule;
 
 use super::args::{Args, NAME};
 use crate::tools::client;
-use netbelt_cli::Failure;
-use netbelt_protocols::replica::Rule;
 
 /// Fails if a node without an ID has the directory of a member.
 pub(super) fn check_bare(args: &Args) -> Result<(), Failure> {
@@ -35,7 +35,8 @@ pub(super) async fn check_member(args: &Args, keyring: Option<Arc<Keyring>>) -> 
     let id = args.id();
     if !args.moved && !args.change_settings {
         let mut client = Client::new(peers.values());
-        (client.server, client.keyring) = (NAME, keyring);
+        client.server = NAME;
+        client.keyring = keyring;
         for (addr, status) in client.statuses().await {
             let why = match status {
                 Ok(status) if status.peers.iter().any(|peer| peer.id.as_deref() == Some(id.as_str())) => {
@@ -64,7 +65,7 @@ pub(super) async fn check_member(args: &Args, keyring: Option<Arc<Keyring>>) -> 
 /// Returns the addresses by name. The node's start reports a directory that cannot be opened.
 fn stored_peers(args: &Args) -> BTreeMap<String, String> {
     let stored = Remains::take(&args.data_dir(), NAME, args.id().as_str());
-    let mut members = stored.map(|stored| stored.first_members().clone()).unwrap_or_default();
+    let mut members = stored.map_or_default(|stored| stored.first_members().clone());
     members.remove(args.id().as_str());
     members
 }

@@ -1,12 +1,13 @@
 //! `replica-node dump`: prints all keys and their values.
 
-use super::args::NAME;
-use crate::tools::client::{self, status_failure};
-use crate::tools::key_options::KeyFiles;
 use netbelt_cli::signals::interruptible;
 use netbelt_cli::{Failure, Kind, Output, args};
 use netbelt_client::Error;
 use netbelt_client::http::connection::ClientError;
+
+use super::args::NAME;
+use crate::tools::client::{self, status_failure};
+use crate::tools::key_options::KeyFiles;
 
 /// Print all keys and values as JSON lines, for example as a backup
 #[derive(Clone, Debug, clap::Args)]

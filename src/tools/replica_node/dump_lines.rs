@@ -3,14 +3,14 @@
 use std::io::{BufRead, BufReader, BufWriter, IntoInnerError, Read, Seek, Write};
 use std::path::Path;
 
-use serde::de::IgnoredAny;
-use tempfile::SpooledTempFile;
-
-use super::newest::{Index, Position, Selection};
 use netbelt_base::{line_reader, text};
 use netbelt_cli::{Failure, Kind, OrFail};
 use netbelt_node::replica::api::batch::Line;
 use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use serde::de::IgnoredAny;
+use tempfile::SpooledTempFile;
+
+use super::newest::{Index, Position, Selection};
 
 const MAX_LINE_BYTES: usize = 2 * MAX_VALUE_BYTES;
 /// More lines wait in a temporary file.

@@ -1,12 +1,12 @@
 //! Parses the command line of `replica-node`, and runs a node or a subcommand.
 
 use clap::Subcommand;
+use netbelt_cli::{Common, Failure, Output, Tool};
 
 use super::args::{Args, NAME};
 use super::{dump, rejected, restore, serve, status};
 use crate::tools::invocation::node_invocation;
 use crate::tools::{health, keygen, status_table};
-use netbelt_cli::{Common, Failure, Output, Tool};
 
 #[derive(Debug, Subcommand)]
 enum Action {

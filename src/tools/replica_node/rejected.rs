@@ -4,14 +4,14 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
-use serde_json::Value;
-
-use super::args::NAME;
-use crate::tools::node::data_dir_failure;
 use netbelt_base::escape;
 use netbelt_cli::{Failure, OrFail, Output};
 use netbelt_node::identity::data_dir;
 use netbelt_node::replica::api::rejected::RejectedFiles;
+use serde_json::Value;
+
+use super::args::NAME;
+use crate::tools::node::data_dir_failure;
 
 /// Print the writes that a node rolled back because its leader did not have them
 #[derive(Clone, Debug, clap::Args)]

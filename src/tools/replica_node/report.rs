@@ -1,7 +1,6 @@
 //! The events of a node as text.
 
 use netbelt_node::replica::start::Report;
-
 use netbelt_protocols::replica::{Event, RoleName};
 use netbelt_wire::node_id::NodeId;
 

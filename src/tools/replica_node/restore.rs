@@ -7,12 +7,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use serde_json::json;
-
-use super::args::NAME;
-use super::dump_lines::{Dump, End, unreadable};
-use crate::tools::client;
-use crate::tools::key_options::KeyFiles;
 use netbelt_base::helpers::counted;
 use netbelt_base::stdio;
 use netbelt_cli::signals::interruptible;
@@ -20,6 +14,12 @@ use netbelt_cli::{Failure, Kind, OrFail, Output, args};
 use netbelt_client::Error;
 use netbelt_node::bulk::writers::OnDone;
 use netbelt_node::replica::restore;
+use serde_json::json;
+
+use super::args::NAME;
+use super::dump_lines::{Dump, End, unreadable};
+use crate::tools::client;
+use crate::tools::key_options::KeyFiles;
 
 /// Write the keys of a dump, or writes that were rolled back, to the leader
 #[derive(Clone, Debug, clap::Args)]
@@ -67,7 +67,9 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
             End::Empty => (!is_stdin || stdin_is_file()).then_some("is empty: its dump has failed, or had no keys"),
             End::Whole => None,
         };
-        if let Some(fault) = fault.filter(|_| !options.partial) {
+        if !options.partial
+            && let Some(fault) = fault
+        {
             let failure = Failure::new(Kind::No, format!("{} {fault}", name.display()));
             return Err(failure.remedy(". To restore it anyway, pass --partial"));
         }

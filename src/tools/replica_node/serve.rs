@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
+use netbelt_cli::events::Events;
+use netbelt_cli::{Failure, Kind, Output, ready, signals};
 use netbelt_client::Client;
 use netbelt_client::tls::Keyring;
 use netbelt_node::replica::start;
 use netbelt_node::replica::start::{ChangeError, Config, Print};
 use netbelt_node::runtime::{Error, Site};
+use netbelt_protocols::replica::Scaling;
 
 use super::args::{Args, NAME, config_failure};
 use super::{alone, report};
 use crate::tools::node::{Listen, node_failure};
-use netbelt_cli::events::Events;
-use netbelt_cli::{Failure, Kind, Output, ready, signals};
-use netbelt_protocols::replica::Scaling;
 
 /// Runs a node until it receives a stop signal.
 pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
@@ -40,7 +40,8 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let id = args.id();
     let Args { moved, peers_have_no_data, busy_poll, change_settings, .. } = args;
     let site = listen.site((args.id, args.data_dir()), "PEERS", &stop, refuse_exposed).await?;
-    let (addr, mut site) = (site.addr, Site { moved, peers_have_no_data, busy_poll, may_cut: args.cut, ..site });
+    let addr = site.addr;
+    let mut site = Site { moved, peers_have_no_data, busy_poll, may_cut: args.cut, ..site };
     site.given_addrs.extend(args.advertise.clone());
     args.security.apply(&mut site)?;
     alone::check_member(&args, site.keyring.clone()).await?;
@@ -59,7 +60,8 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         allow_origin: args.allow_origin,
         max_data: args.max_data,
     };
-    let (events, is_json) = (Events::of_node(output)?, output.is_json());
+    let events = Events::of_node(output)?;
+    let is_json = output.is_json();
     let lines = events.clone();
     let print: Print =
         Arc::new(move |report, json| lines.put(if is_json { json.to_string() } else { report::text(id, report) }));
@@ -76,7 +78,8 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
 /// Returns the advice for a node whose `peers` run in a mode that can lose writes.
 async fn ways_on((peers, keyring): (Vec<String>, Option<Arc<Keyring>>)) -> String {
     let mut client = Client::new(peers);
-    (client.server, client.keyring) = (NAME, keyring);
+    client.server = NAME;
+    client.keyring = keyring;
     for (_, status) in client.statuses().await {
         let Ok(status) = status else { continue };
         let (Some(rule), Some(mode)) = (status.json["rule"].as_str(), status.json["replication"].as_str()) else {

@@ -74,9 +74,13 @@ fn fit<'a>(
     spare: usize,
     terminal: usize,
 ) -> Option<(&'static str, usize)> {
-    columns.iter_mut().for_each(|(_, width, _)| *width = 0);
+    for (_, width, _) in columns.iter_mut() {
+        *width = 0;
+    }
     for cells in rows {
-        columns.iter_mut().zip(cells).for_each(|((_, width, _), cell)| *width = width_of(cell.trim()).max(*width));
+        for ((_, width, _), cell) in columns.iter_mut().zip(cells) {
+            *width = width_of(cell.trim()).max(*width);
+        }
     }
     let total = |gap: &str| columns.iter().map(|(_, width, _)| width + gap.len()).sum::<usize>() + spare;
     let gap = if total("  ") <= WIDTH { "  " } else { " " };
@@ -133,7 +137,8 @@ mod tests {
     #[test]
     fn terminal_shows_all_numbers_and_words_within_80_columns() {
         for length in 0..74 {
-            let (name, text) = (format!("<{}>", "é".repeat(length)), ["word"; 40][..=length % 40].join(" "));
+            let name = format!("<{}>", "é".repeat(length));
+            let text = ["word"; 40][..=length % 40].join(" ");
             let lines = table(&name, &text).lines(Some(80));
             assert!(lines.iter().all(|line| width_of(line) <= 80), "{lines:#?}");
             assert!([&name, "12345"].iter().all(|part| lines.concat().contains(part)), "{lines:#?}");

@@ -5,16 +5,16 @@ mod layout;
 use std::fmt::Display;
 
 use console::Alignment::{Left, Right};
-use serde_json::{Value, json};
-use tokio::task::JoinSet;
-
-use crate::tools::key_options::KeyFiles;
 pub(super) use layout::{Column, Table, grid};
 use netbelt_base::escape::escaped;
 use netbelt_cli::signals::interruptible;
 use netbelt_cli::{Failure, Kind, Output, args};
 use netbelt_client::documents::{BullyStatus, read};
 use netbelt_client::{Error, Status};
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+
+use crate::tools::key_options::KeyFiles;
 
 /// Print the state of each node as a table
 #[derive(Clone, Debug, clap::Args)]
@@ -54,7 +54,9 @@ impl StatusTable {
         let mut answers = interruptible(async { Ok(requests.join_all().await) }).await?;
         answers.sort_by_key(|(place, ..)| *place);
         if output.is_json() {
-            answers.iter().try_for_each(|(_, answer, addr)| output.line(&self.json(addr, answer).to_string()))?;
+            for (_, answer, addr) in &answers {
+                output.line(&self.json(addr, answer).to_string())?;
+            }
         } else {
             let [node, leader] = ["NODE", "LEADER"].map(|heading| (heading, self.id_width, Left));
             let first = [node, ("ADDRESS", 22, Left), ("ROLE", 11, Left), ("TERM", 6, Right), leader];

@@ -41,10 +41,12 @@ fn tool_that_only_prints_exits_with_0() {
 #[test]
 fn finished_work_decides_the_exit_code() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut node, mut server) = (raft_node(), tcp_echo());
+    let mut node = raft_node();
+    let mut server = tcp_echo();
     node.args(["--id", "n1", "--json", "--listen", "127.0.0.1:0"]).current_dir(&dir);
     server.args(["serve", "--json", "--listen", "127.0.0.1:0"]);
-    let (node, server) = (Server::start(node), Server::start(server));
+    let node = Server::start(node);
+    let server = Server::start(server);
     std::fs::create_dir(dir.path().join("from")).unwrap();
     std::fs::write(dir.path().join("from/a"), "text").unwrap();
     let ctl = format!("raft-ctl --nodes {}", node.addr);

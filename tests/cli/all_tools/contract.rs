@@ -47,7 +47,8 @@ fn standing(line: &Value) -> Value {
 #[test]
 fn status_and_events_of_all_nodes_have_the_same_names() {
     for Node { server, id, client, _dir } in nodes() {
-        let (out, addr) = (server.process.out.clone(), server.addr.to_string());
+        let out = server.process.out.clone();
+        let addr = server.addr.to_string();
         let leads = |event: &Value| event["role"] == "leader";
         let elected = eventually("a leader", || out.events().into_iter().find(leads).ok_or_else(|| out.text()));
         for line in [elected, first_line(client(), &["status", &addr])] {

@@ -67,7 +67,7 @@ fn summary_of_a_stopped_server_is_marked_interrupted() {
         let last = last_event(&server.process.out.text());
         let counts =
             ["tcp-echo", "udp-listen", "dht-node", "sync-peer"].iter().any(|tool| server.ready["tool"] == *tool);
-        assert!(!counts || last["event"] == "summary" && last["interrupted"] == true, "{}: {last}", server.ready);
+        assert!(!counts || (last["event"] == "summary" && last["interrupted"] == true), "{}: {last}", server.ready);
     }
 }
 

@@ -152,7 +152,8 @@ fn curl_in_an_exercise_ignores_a_proxy_and_times_out() {
     if !has(&["curl"]) {
         return;
     }
-    let (machine, server) = (Machine::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let machine = Machine::new();
+    let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let mut exercise = machine.exercise(&format!("explain_pasting; show 'curl -s {}'", server.local_addr().unwrap()));
     // Through this proxy, the exit code would be 7.
     exercise.env("http_proxy", "http://127.0.0.1:1").env("NO_PROXY", "own").env_remove("no_proxy");

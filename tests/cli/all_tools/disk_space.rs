@@ -23,7 +23,8 @@ fn idle_node_warns_while_its_disk_is_nearly_full() {
             })
         };
         assert!(expect_warnings(0).contains("_disk_size_bytes 209715200\n"));
-        let (disk, filler) = (rustix::fs::statvfs(&mount.0).unwrap(), mount.0.join("filler"));
+        let disk = rustix::fs::statvfs(&mount.0).unwrap();
+        let filler = mount.0.join("filler");
         fs::write(&filler, vec![0; (disk.f_bavail * disk.f_frsize) as usize - (18 << 20)]).unwrap();
         expect_warnings(1);
         fs::remove_file(filler).unwrap();

@@ -16,7 +16,8 @@ const SKIPPED: i32 = 77;
 
 /// Returns the commands below each heading that starts with `Example`.
 fn examples_in(help: &str) -> Vec<String> {
-    let (mut examples, mut is_inside) = (Vec::<String>::new(), false);
+    let mut examples = Vec::<String>::new();
+    let mut is_inside = false;
     for line in help.lines().filter(|line| !line.is_empty() && !line.trim_start().starts_with('#')) {
         if !line.starts_with(' ') {
             is_inside = line.starts_with("Example");
@@ -40,7 +41,7 @@ fn lists(words: &[&str]) -> Vec<Vec<String>> {
     command.args(&words[1..]).arg("--help");
     let help = run(command).expect(0).stdout;
     let own = examples_in(&help);
-    assert!(!own.is_empty() || words.len() > 1 && !help.contains("\nExample"), "no example found in:\n{help}");
+    assert!(!own.is_empty() || (words.len() > 1 && !help.contains("\nExample")), "no example found in:\n{help}");
     let below = subcommands(&help).filter(|name| !tools().iter().any(|tool| tool == name));
     [own].into_iter().chain(below.flat_map(|name| lists(&[words, &[name]].concat()))).collect()
 }
@@ -61,7 +62,8 @@ fn verbatim_lines(help: &str) -> Vec<&str> {
 #[test]
 fn examples_are_not_wrapped_at_80_columns() {
     let mut pending: Vec<Vec<String>> = vec![vec![], vec!["etcd".to_owned()], vec!["etcdutl".to_owned()]];
-    let (mut count, mut wrapped) = (0, BTreeSet::new());
+    let mut count = 0;
+    let mut wrapped = BTreeSet::new();
     while let Some(words) = pending.pop() {
         let [wide, narrow] = ["1000", "80"].map(|columns| {
             let mut command = netbelt();
@@ -114,7 +116,8 @@ fn check(tools: &[&str], is_wanted: impl Fn(&str) -> bool) {
     if !can_isolate() {
         return;
     }
-    let (mut seen, mut failures) = (BTreeSet::new(), Vec::new());
+    let mut seen = BTreeSet::new();
+    let mut failures = Vec::new();
     for list in tools.iter().flat_map(|tool| lists(&[tool])) {
         for (index, example) in list.iter().enumerate() {
             if is_wanted(example) && seen.insert(example.clone()) {

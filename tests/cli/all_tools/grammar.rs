@@ -59,7 +59,8 @@ fn clients_take_host_and_port() {
 #[test]
 fn nodes_are_positional_or_follow_nodes_or_endpoints() {
     let dir = tempfile::tempdir().unwrap();
-    let (raft, bully) = (TestNode::alone(dir.path()), Server::start(command("bully-elect --id 1 0 --json")));
+    let raft = TestNode::alone(dir.path());
+    let bully = Server::start(command("bully-elect --id 1 0 --json"));
     for (line, addr) in [
         ("raft-ctl --timeout 1m --endpoints=http://@ members", raft.addr),
         ("raft-ctl --timeout 1m status @", raft.addr),

@@ -182,7 +182,9 @@ fn dht_works_over_ipv6_without_default_route() {
         return;
     }
     let Some(net) = Net::of(2, &[]) else { return };
-    let (home, mut node, mut put) = (tempfile::tempdir().unwrap(), dht_node(), dht_put());
+    let home = tempfile::tempdir().unwrap();
+    let mut node = dht_node();
+    let mut put = dht_put();
     node.args(["--json", "--listen", "[::]:6881"]);
     let _node = Server::start(net.on(1, &node));
     net.write_etc(2, "hosts", "fd00:99::1 first\n");

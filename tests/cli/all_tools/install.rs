@@ -237,7 +237,8 @@ fn tree(dir: &Path) -> BTreeSet<PathBuf> {
 #[test]
 fn named_tools_are_installed_alone_and_uninstalled_together() {
     let prefix = program_dir();
-    let (option, bin) = (format!("--prefix={}", prefix.path().display()), prefix.path().join("bin"));
+    let option = format!("--prefix={}", prefix.path().display());
+    let bin = prefix.path().join("bin");
     install(binaries(), &[&option, "raft-node"]).expect(2).expect_stderr(&["no separate build"]);
     for tool in ["tcp-echo", "udp-send"] {
         assert_eq!(install(binaries(), &[&option, tool]).expect(0).stderr, "");

@@ -11,7 +11,8 @@ const ERRORS: [&str; 2] = ["ENOSYS", "EPERM"];
 /// Runs `command` until it and all its descendants have exited. Returns `None` if strace cannot run.
 fn without_pidfds(error: &str, command: &Command) -> Option<ProcessResult> {
     let strace = || {
-        let (mut strace, calls) = (Command::new("strace"), "pidfd_open,pidfd_send_signal");
+        let mut strace = Command::new("strace");
+        let calls = "pidfd_open,pidfd_send_signal";
         strace.args(["-f", "-o", "/dev/null", &format!("-etrace={calls}"), &format!("-einject={calls}:error={error}")]);
         strace
     };

@@ -36,13 +36,17 @@ fn raft_nodes_of_both_kinds_share_a_cluster_and_their_data() {
         return;
     }
     let mut cluster = Cluster::of_three();
-    (0..3).for_each(|number| cluster.kill(number));
+    for number in 0..3 {
+        cluster.kill(number);
+    }
     for round in 0..3 {
         let nodes = [0, 1].map(|number| TestNode::start(in_round(round, number, cluster.command(number))));
         nodes.iter().for_each(TestNode::wait_healthy);
         nodes[0].set(&round.to_string(), "kept");
         for (number, node) in nodes.iter().enumerate() {
-            (0..=round).for_each(|key| assert_eq!(node.value(&key.to_string()).as_deref(), Some("kept")));
+            for key in 0..=round {
+                assert_eq!(node.value(&key.to_string()).as_deref(), Some("kept"));
+            }
             assert_eq!(has_inotify(node), !is_portable(round, number));
         }
     }
@@ -62,7 +66,9 @@ fn replica_nodes_of_both_kinds_share_a_cluster_and_their_data() {
             if response.status == 200 { Ok(()) } else { Err(response.text()) }
         });
         for number in 0..2 {
-            (0..=round).for_each(|key| replicas.wait_for(number, &key.to_string(), Some("7")));
+            for key in 0..=round {
+                replicas.wait_for(number, &key.to_string(), Some("7"));
+            }
         }
     }
 }

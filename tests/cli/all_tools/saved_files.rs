@@ -22,11 +22,13 @@ fn utf16(text: &str) -> Vec<u8> {
 #[test]
 fn file_is_decoded_by_its_mark_alone() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut raft, mut replica) = (raft_node(), replica_node());
+    let mut raft = raft_node();
+    let mut replica = replica_node();
     for node in [&mut raft, &mut replica] {
         node.args(["--id", "n1", "--json", "--listen", "127.0.0.1:0"]).current_dir(&dir);
     }
-    let (raft, replica) = (Server::start(raft), Server::start(replica));
+    let raft = Server::start(raft);
+    let replica = Server::start(replica);
     std::fs::create_dir(dir.path().join("from")).unwrap();
     std::fs::write(dir.path().join("from/é"), "").unwrap();
     for (line, text, wanted) in [

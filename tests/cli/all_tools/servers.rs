@@ -62,7 +62,8 @@ fn only_cluster_nodes_survive_sighup_without_nohup() {
 #[test]
 fn failed_start_removes_ready_file_only_if_its_server_has_ended() {
     let dir = tempfile::tempdir().unwrap();
-    let (file, mut view) = (dir.path().join("ready"), belt_view());
+    let file = dir.path().join("ready");
+    let mut view = belt_view();
     let absent_node = format!("127.0.0.1:{}", crate::common::cluster::reserve_port());
     view.args(["--web", &absent_node, "--listen", "127.0.0.1:0", "--json"]).current_dir(&dir);
     for mut command in servers(dir.path()).into_iter().chain([view]) {
@@ -75,7 +76,9 @@ fn failed_start_removes_ready_file_only_if_its_server_has_ended() {
             again.current_dir(&dir).env("XDG_STATE_HOME", dir.path());
             again
         };
-        let (second, third, shown) = (again(), again(), format!("{command:?}"));
+        let second = again();
+        let third = again();
+        let shown = format!("{command:?}");
         let mut server = Server::start(command);
         let written = fs::read_to_string(&file).unwrap();
         assert_ne!(run(second).code, Some(0), "{shown}");
@@ -111,7 +114,7 @@ fn data_directories_are_private() {
         shell.args(["-c", "umask 0; exec \"$@\"", "sh"]);
         let mut node = Server::start(inside(shell, &command));
         let is_leader = || crate::common::http::get(node.addr, "/leader").unwrap().status == 200;
-        eventually("a leader", || is_leader().then_some(()).ok_or("none"));
+        eventually("a leader", || is_leader().ok_or("none"));
         crate::common::http::send_request(node.addr, "POST", "/snapshot", "").unwrap();
         node.stop();
         assert_eq!(exposed(&data), "");

@@ -23,7 +23,7 @@ fn wait_until_blocked(child: &Child) {
         let calls: Vec<_> = calls.filter(|call| call != "0").collect();
         let polls =
             calls.iter().any(|call| call.contains("poll") && !call.contains("ep_poll") && !call.contains("epoll"));
-        let is_blocked = polls || calls.is_empty() && was_asleep;
+        let is_blocked = polls || (calls.is_empty() && was_asleep);
         if is_blocked || process_state(child.id()) == Some('Z') { Ok(()) } else { Err(calls.join(" ")) }
     });
 }
@@ -55,7 +55,8 @@ fn no_output_is_lost_if_non_blocking_pipe_is_full() {
     thread::scope(|scope| {
         for command in commands {
             scope.spawn(move || {
-                let (wanted, (text, code)) = (run(command()), through_full_pipe(command()));
+                let wanted = run(command());
+                let (text, code) = through_full_pipe(command());
                 assert_eq!(
                     (text.len(), code),
                     (wanted.stdout.len() + wanted.stderr.len(), wanted.code),

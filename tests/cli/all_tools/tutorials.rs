@@ -86,7 +86,8 @@ fn raft_tutorial_commands_print_documented_output() {
     command.args(["-c", &lines]);
     let mut command = assert_cmd::Command::from_std(command);
     let output = command.timeout(4 * WAIT_TIMEOUT).output().unwrap();
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     let printed: Vec<_> = stdout.split('\u{1e}').collect();
     assert!(output.status.success(), "after {printed:#?}:\n{stderr}");
     assert_eq!(printed.len(), commands.len() + 1, "{printed:#?}");
@@ -103,7 +104,8 @@ fn raft_tutorial_commands_print_documented_output() {
             assert_eq!(normalise(printed), normalise(documented), "{command} printed\n{printed}");
         }
     }
-    let (drawn, shown) = (place.path().join("election.svg"), root().join("docs/pictures/raft-election.svg"));
+    let drawn = place.path().join("election.svg");
+    let shown = root().join("docs/pictures/raft-election.svg");
     assert!(fs::read(drawn).unwrap() == fs::read(shown).unwrap(), "the last command draws the first picture");
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
     let top: Vec<_> = readme.lines().take(30).collect();
@@ -237,8 +239,8 @@ fn log_messages_distinguish_pre_vote_from_election() {
     cluster(dir.path(), port, &["up", "2"]).expect(0);
     let log = |node| fs::read_to_string(dir.path().join(format!("new/deep/{node}.log"))).unwrap();
     let logs = log("n1") + &log("n2");
-    let (pre_vote_at, candidate_at) =
-        (logs.find("asks for pre-votes, still in term 0"), logs.find("candidate in term 1"));
+    let pre_vote_at = logs.find("asks for pre-votes, still in term 0");
+    let candidate_at = logs.find("candidate in term 1");
     assert!(pre_vote_at.is_some() && candidate_at.is_some(), "{logs}");
     assert!(!logs.contains("candidate in term 0"), "{logs}");
 }
@@ -257,7 +259,8 @@ fn chaos_script_reports_write_counts_per_cluster() {
         let line = result.stdout.lines().find(|line| line.starts_with(name) && !line.contains(':')).unwrap_or_default();
         line[name.len()..].split_whitespace().map(str::to_owned).collect::<Vec<_>>()
     };
-    let (raft, replica) = (row("raft "), row("lowest async"));
+    let raft = row("raft ");
+    let replica = row("lowest async");
     assert!(raft[0] != "0" && raft[0] == raft[1] && raft[2] == "0", "{}", result.stdout);
     assert!(replica[0] != "0" && replica[2] == replica[3], "{}", result.stdout);
 }

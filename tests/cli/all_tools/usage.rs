@@ -185,9 +185,7 @@ fn bare_replica_node_rejects_its_directory_after_it_has_had_a_peer() {
     let member =
         "replica-node --id default --rule lowest --peer other=127.0.0.1:1 --heartbeat 20ms --election-timeout 100ms";
     let mut member = Server::start(node_on_free_port(member, dir.path()));
-    eventually("that the node leads", || {
-        (http::get(member.addr, "/leader").unwrap().status == 200).then_some(()).ok_or("no")
-    });
+    eventually("that the node leads", || (http::get(member.addr, "/leader").unwrap().status == 200).ok_or("no"));
     member.stop();
     let refusal = Server::try_start(node_on_free_port("replica-node", dir.path())).unwrap_err();
     assert!(refusal.contains("default.replica belongs to a member"), "{refusal}");

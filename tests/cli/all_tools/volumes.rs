@@ -15,7 +15,8 @@ struct Store {
 
 impl Store {
     fn put(&self, key: usize) -> Response {
-        let (key, value) = (key.to_string(), "v".repeat(1_000_000));
+        let key = key.to_string();
+        let value = "v".repeat(1_000_000);
         if self.is_raft {
             http::send_request(self.addr, "POST", "/kv", &http::set_body(&key, &value)).unwrap()
         } else {
@@ -43,7 +44,9 @@ impl Store {
             let status = status(self.addr).unwrap();
             if status["maxDataBytes"].as_u64().unwrap() < 7 << 20 { Ok(()) } else { Err(status) }
         });
-        (0..6).for_each(|key| self.wait_for_put(key));
+        for key in 0..6 {
+            self.wait_for_put(key);
+        }
         let rejected = self.put(6).expect(507).error();
         assert!(
             rejected.contains(&format!("volume of {id} ")) && rejected.ends_with("enlarge the volume"),
@@ -71,7 +74,9 @@ fn on_volume(size: &str, check: impl Fn(&Store, &Server, &Mount)) {
 #[test]
 fn growth_beyond_a_tenth_of_the_volume_gets_507_until_a_delete() {
     on_volume("64m", |store, _, _| {
-        (0..6).for_each(|key| assert_eq!(store.put(key).status / 100, 2));
+        for key in 0..6 {
+            assert_eq!(store.put(key).status / 100, 2);
+        }
         let rejected = store.put(6).expect(507).error();
         assert!(rejected.contains("5.7 MiB on disk, of the 6.4 MiB that the volume of n1 allows"), "{rejected}");
         store.delete(0).expect(200);
@@ -100,7 +105,9 @@ fn limit_of_raft_nodes_grows_with_the_volume_of_a_follower() {
 fn limit_of_replicas_grows_with_the_volume_of_a_follower() {
     let mut replicas = Replicas::not_started(3, &[], false);
     let Some(volume) = Mount::tmpfs(&replicas.data_dir(2), "64m") else { return };
-    (0..3).for_each(|number| replicas.start(number));
+    for number in 0..3 {
+        replicas.start(number);
+    }
     replicas.make_first_lead();
     Store { addr: replicas.addr(0), is_raft: false }.assert_limit_grows("node-3", &volume);
 }
@@ -109,7 +116,9 @@ fn limit_of_replicas_grows_with_the_volume_of_a_follower() {
 #[ignore = "slow"]
 fn overwrites_of_a_full_store_never_fill_the_volume() {
     on_volume("256m", |store, server, _| {
-        (0..700).for_each(|write| assert_eq!(store.put(write % 26).status / 100, 2, "write {write}"));
+        for write in 0..700 {
+            assert_eq!(store.put(write % 26).status / 100, 2, "write {write}");
+        }
         assert!(!server.process.err.text().contains("used the reserve"));
     });
 }

@@ -1,11 +1,11 @@
 //! Tests that `bully-elect` runs the user's command only on the leader, even if a node or the process that supervises the command fails.
 
-use netbelt_os::lock::Mutex;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+use netbelt_os::lock::Mutex;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -55,7 +55,9 @@ fn started_instances(dir: &Path) -> Vec<(u64, u64)> {
     let number = |word: Option<&str>| word.and_then(|word| word.parse().ok()).unwrap_or_else(|| panic!("{log}"));
     let line = |line: &str| {
         let mut words = line.split(' ').skip(1);
-        let (id, term, leader) = (number(words.next()), number(words.next()), number(words.next()));
+        let id = number(words.next());
+        let term = number(words.next());
+        let leader = number(words.next());
         assert_eq!(id, leader);
         (id, term)
     };
@@ -182,7 +184,8 @@ fn never_two_at_once(flags: &[&str], faults: &[Fault], check: fn(&[(u64, u64)]))
     let (_programs, command) = write_command(electors.dir());
     let mut electors = electors.with_command(&[command.to_str().unwrap()]).started();
     let stall_meter = StallMeter::start();
-    let (mut clashed, mut skipped) = (0, 0);
+    let mut clashed = 0;
+    let mut skipped = 0;
     let best = electors.ids().into_iter().max().unwrap();
     let mut dice = Dice(seed);
     wait_for_next_command(&electors, 0, "the start");

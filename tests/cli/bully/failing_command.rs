@@ -58,11 +58,13 @@ fn check_move(flags: &[&str], attempts: usize) {
     }
     assert!(starts(&electors, 3) >= attempts);
     // The total is not fixed, because a run that a new term interrupts is no failure.
-    let (mut broken_starts, mut since) = (0, Instant::now());
+    let mut broken_starts = 0;
+    let mut since = Instant::now();
     supervise(&mut electors, "the command to stay on 1", |all| {
         let count = starts(all, 2) + starts(all, 3);
         if count > broken_starts {
-            (broken_starts, since) = (count, Instant::now());
+            broken_starts = count;
+            since = Instant::now();
         }
         since.elapsed() > 2 * LONGEST_REST && runs(all, 1)
     });

@@ -92,7 +92,8 @@ fn nodes_are_replaced_one_by_one_without_their_directories() {
 #[test]
 fn advice_after_a_start_without_the_volume_lets_the_node_lead_again() {
     let mut electors = Electors::of(3, &TIMES).started();
-    let (data_dir, volume) = (electors.dir().join("3.bully"), electors.dir().join("volume"));
+    let data_dir = electors.dir().join("3.bully");
+    let volume = electors.dir().join("volume");
     wait_for_votes(&electors, 3);
     electors.kill(3);
     fs::rename(&data_dir, &volume).unwrap();

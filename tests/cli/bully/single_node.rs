@@ -245,7 +245,8 @@ fn incompatible_peer_handshake_is_rejected_with_reason() {
 #[test]
 fn status_subcommand_prints_one_row_per_node() {
     let (node, _dir) = alone();
-    let (addr, unreachable_addr) = (node.addr.to_string(), "127.0.0.1:1");
+    let addr = node.addr.to_string();
+    let unreachable_addr = "127.0.0.1:1";
     let table = elect(&["status", unreachable_addr, &addr]).expect(0).stdout;
     let rows: Vec<_> = table.lines().collect();
     assert!(rows.len() == 4 && rows[0].starts_with("NODE"), "{table}");

@@ -42,7 +42,8 @@ impl Browser {
         command.args(["-c", START, "sh", &format!("--user-data-dir={}", profile.path().display())]);
         let mut child =
             command.env("HOME", profile.path()).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (commands, output) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));
+        let commands = child.stdin.take().unwrap();
+        let output = BufReader::new(child.stdout.take().unwrap());
         let (sender, messages) = mpsc::channel();
         let parse = |message: Vec<u8>| serde_json::from_slice::<Value>(&message).unwrap_or_default();
         std::thread::spawn(move || {

@@ -3,15 +3,14 @@
 //! Every process that a test starts has a mark in an environment variable. Its descendants inherit the mark, even if they leave the process
 //! group. A guard process kills all marked processes when the test program exits, for any reason.
 
-use netbelt_os::lock::Mutex;
-use std::fs;
 use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::LazyLock;
-use std::thread;
+use std::{fs, thread};
 
+use netbelt_os::lock::Mutex;
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use tempfile::TempDir;

@@ -1,8 +1,6 @@
 //! A test cluster of real `raft-node` processes.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
-use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::ops::Range;
 use std::path::Path;
@@ -11,7 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
+use std::{assert_matches, io};
 
+use netbelt_os::lock::Mutex;
 use serde_json::Value;
 use socket2::{Domain, Socket, Type};
 use tempfile::TempDir;
@@ -74,8 +74,12 @@ impl Cluster {
     /// Starts the nodes, and waits until they have a leader and have stored the cluster's id.
     #[track_caller]
     pub(crate) fn started(mut self) -> Self {
-        (0..3).for_each(|number| self.restart(number));
-        (0..3).for_each(|number| self.wait_for_stored_id(number));
+        for number in 0..3 {
+            self.restart(number);
+        }
+        for number in 0..3 {
+            self.wait_for_stored_id(number);
+        }
         self.leader();
         self
     }
@@ -305,10 +309,12 @@ pub(crate) struct Writers {
 impl Writers {
     /// Starts `count` writers, whose keys begin with `prefix`.
     pub(crate) fn start(addrs: &[SocketAddr], prefix: &str, count: usize) -> Self {
-        let (stop, acknowledged) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+        let stop = Arc::new(AtomicBool::new(false));
+        let acknowledged = Arc::new(AtomicUsize::new(0));
         let threads = (0..count).map(|writer| {
             let mut client = Client::new(addrs.to_vec(), writer);
-            let (stop, acknowledged) = (Arc::clone(&stop), Arc::clone(&acknowledged));
+            let stop = Arc::clone(&stop);
+            let acknowledged = Arc::clone(&acknowledged);
             let prefix = format!("{prefix}/{writer}");
             std::thread::spawn(move || {
                 let mut done = Vec::new();
@@ -316,13 +322,14 @@ impl Writers {
                     if stop.load(Ordering::Relaxed) {
                         break;
                     }
-                    let (key, value) = (format!("{prefix}/{number}"), format!("value {number} of {prefix}"));
+                    let key = format!("{prefix}/{number}");
+                    let value = format!("value {number} of {prefix}");
                     match client.request("POST", "/kv?timeout=1s", &[], &http::set_body(&key, &value)) {
                         Ok(response) if response.status == 200 => {
                             acknowledged.fetch_add(1, Ordering::Relaxed);
                             done.push((key, value));
                         }
-                        Ok(response) => assert!(matches!(response.status, 503 | 504), "{response:?}"),
+                        Ok(response) => assert_matches!(response.status, 503 | 504, "{response:?}"),
                         Err(_) => {} // the node died: outcome unknown
                     }
                 }

@@ -1,11 +1,12 @@
 //! Injects faults: strace makes system calls fail or delays them, and relays block connections.
 
-use netbelt_os::lock::Mutex;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+use netbelt_os::lock::Mutex;
 
 use super::{Process, TestNode};
 
@@ -81,14 +82,17 @@ impl Firewall {
     /// Returns an address that leads through the firewall to `to`.
     pub(crate) fn before(&self, to: SocketAddr) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (addr, firewall) = (listener.local_addr().unwrap(), self.clone());
+        let addr = listener.local_addr().unwrap();
+        let firewall = self.clone();
         std::thread::spawn(move || {
             for near in listener.incoming().map_while(Result::ok) {
                 let mut streams = firewall.streams.lock();
                 let Some(streams) = streams.as_mut() else { continue };
                 let Ok(far) = TcpStream::connect(to) else { continue };
                 for (from, to) in [(&near, &far), (&far, &near)] {
-                    let (from, to, firewall) = (from.try_clone().unwrap(), to.try_clone().unwrap(), firewall.clone());
+                    let from = from.try_clone().unwrap();
+                    let to = to.try_clone().unwrap();
+                    let firewall = firewall.clone();
                     std::thread::spawn(move || {
                         let _ = firewall.relay(&from, &to);
                         let _ = to.shutdown(Shutdown::Both);

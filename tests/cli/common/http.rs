@@ -69,7 +69,7 @@ impl Response {
     /// Asserts that the request timed out with this status and cause, unless the response [is late](Self::is_late).
     #[track_caller]
     pub(crate) fn expect_timeout(&self, status: u16, cause: &str) {
-        assert!(self.is_late() || self.status == status && self.error().contains(cause), "{self:?}");
+        assert!(self.is_late() || (self.status == status && self.error().contains(cause)), "{self:?}");
     }
 }
 
@@ -211,7 +211,8 @@ pub(crate) fn value_in(response: &Response) -> Option<String> {
 /// Fetches all pages of `GET /kv`, and returns every key with its value and version.
 pub(crate) fn listing(addr: SocketAddr, parameters: &str) -> io::Result<BTreeMap<String, (String, u64)>> {
     let mut connection = Http::connect(addr)?;
-    let (mut all, mut after) = (BTreeMap::new(), String::new());
+    let mut all = BTreeMap::new();
+    let mut after = String::new();
     loop {
         let path = format!("/kv?limit=1000{after}{parameters}");
         let page = connection.request("GET", &path, &[], b"")?;

@@ -5,7 +5,6 @@
 #![allow(dead_code, reason = "each test crate uses its part of this")]
 #![expect(clippy::disallowed_methods, reason = "deadlines of real processes need a real clock")]
 
-use netbelt_os::lock::{Condvar, Mutex};
 use std::fmt::Display;
 use std::io::{BufRead, BufReader, Read};
 use std::net::SocketAddr;
@@ -15,6 +14,7 @@ use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use netbelt_os::lock::{Condvar, Mutex};
 use serde_json::Value;
 
 pub(crate) mod browser;
@@ -544,9 +544,7 @@ impl TestNode {
         command.args(options);
         let node = Self::start(command);
         node.wait_healthy();
-        eventually("the switch", || {
-            (node.get("/status").json()["dataFormat"] == 4).then_some(()).ok_or("an older format")
-        });
+        eventually("the switch", || (node.get("/status").json()["dataFormat"] == 4).ok_or("an older format"));
         node
     }
 

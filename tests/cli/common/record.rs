@@ -2,13 +2,13 @@
 //!
 //! Each test has a file in `target/tmp/contract`, which its next run replaces. An entry is a line `@@ HEAD`, followed by the output.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::Write;
 use std::net::SocketAddr;
 use std::process::Command;
 
+use netbelt_os::lock::Mutex;
 use serde_json::{Value, json};
 
 const DIRECTORY: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/contract");

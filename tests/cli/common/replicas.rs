@@ -48,7 +48,9 @@ impl Replicas {
     pub(crate) fn with_default_times(flags: &[&str]) -> Self {
         let mut replicas = Self::not_started(3, flags, false);
         replicas.set_times(&[]);
-        (0..3).for_each(|number| replicas.start(number));
+        for number in 0..3 {
+            replicas.start(number);
+        }
         replicas
     }
 
@@ -87,7 +89,9 @@ impl Replicas {
     #[track_caller]
     fn started(count: usize, flags: &[&str], by_url: bool) -> Self {
         let mut replicas = Self::not_started(count, flags, by_url);
-        (0..count).for_each(|number| replicas.start(number));
+        for number in 0..count {
+            replicas.start(number);
+        }
         replicas
     }
 

@@ -19,7 +19,8 @@ pub(super) fn noise(length: usize) -> Vec<u8> {
 #[ignore = "slow"]
 fn one_mebibyte_value_is_returned_unchanged() {
     let network = Network::start(3);
-    let (value, out) = (noise(1 << 20), network.home.path().join("out"));
+    let value = noise(1 << 20);
+    let out = network.home.path().join("out");
     run_with(network.put_command(&["noise"]), value.clone()).expect(0).expect_stderr(&["stored on 3 nodes"]);
     fs::write(&out, "what was there before").unwrap();
     let got = network.get(&["noise", "--out", out.to_str().unwrap()]).expect(0);
@@ -40,7 +41,8 @@ fn dht_get_exits_quietly_when_stdout_is_closed() {
 fn node_republishes_records_from_file() {
     let network = Network::start(1);
     let path = |name: &str| network.home.path().join(name).to_str().unwrap().to_owned();
-    let (kept, value) = (path("kept.jsonl"), path("value"));
+    let kept = path("kept.jsonl");
+    let value = path("value");
     fs::write(&value, noise(3000)).unwrap();
     let address = network.put(&["value", &format!("@{value}"), "--save", &kept]).expect(0).stdout;
     network.put(&["greeting", "old", "--save", &kept]).expect(0);

@@ -39,8 +39,10 @@ impl Network {
         let bootstrap = first.addr.to_string();
         let others = (1..count).map(|_| Server::start(node_command(&["--bootstrap", &bootstrap])));
         let nodes: Vec<_> = [first].into_iter().chain(others).collect();
-        for node in nodes.iter().filter(|_| count > 1) {
-            node.process.out.event("bootstrapped");
+        if count > 1 {
+            for node in &nodes {
+                node.process.out.event("bootstrapped");
+            }
         }
         if count > 2 {
             eventually("a lookup that reaches all nodes", || {

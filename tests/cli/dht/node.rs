@@ -46,7 +46,8 @@ fn bootstrap_list_may_contain_own_address() {
 fn node_keeps_id_and_contacts_after_restart() {
     let network = Network::start(2);
     let file = network.home.path().join("state.json");
-    let (state, bootstrap) = (file.to_str().unwrap(), network.addr().to_string());
+    let state = file.to_str().unwrap();
+    let bootstrap = network.addr().to_string();
     let mut node = Server::start(node_command(&["--state", state, "--bootstrap", &bootstrap]));
     node.process.out.event("bootstrapped");
     let id = node.ready["id"].clone();

@@ -52,7 +52,8 @@ fn port_in_use_is_reported() {
 fn invalid_arguments_are_rejected_with_reason() {
     let dht_put = || with_bootstrap(dht_put());
     let dht_get = || with_bootstrap(dht_get());
-    let (key, target) = (&"ab".repeat(32)[..], &"ab".repeat(20)[..]);
+    let key = &"ab".repeat(32)[..];
+    let target = &"ab".repeat(20)[..];
     for (arguments, words) in [
         (&[][..], &["dht-put NAME VALUE"][..]),
         (&["", "x"], &["at least one character"]),

@@ -95,7 +95,8 @@ fn rate_option_limits_message_count() {
     let server = serving(&[]);
     let summary = RunningBench::start(server.addr, &["--rate", "1000", "--conns", "4"]).stop_after(300);
     assert_eq!(summary["rate"], 1000.0);
-    let (messages, seconds) = (summary["messages"].as_f64().unwrap(), summary["seconds"].as_f64().unwrap());
+    let messages = summary["messages"].as_f64().unwrap();
+    let seconds = summary["seconds"].as_f64().unwrap();
     // The count may include messages that were scheduled before the measurement began. Allow for them by adding the maximum latency.
     let due_before = summary["max_us"].as_f64().unwrap() / 1e6;
     assert!(messages <= (seconds + due_before) * 1100.0, "{summary}");

@@ -94,7 +94,8 @@ fn stored_lines_of_concurrent_clients_stay_whole() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("out");
     let server = serving(&["--out", path.to_str().unwrap()]);
-    let (first, second) = (dial(server.addr), dial(server.addr));
+    let first = dial(server.addr);
+    let second = dial(server.addr);
     let start = "a".repeat(60_000);
     for (mut client, text) in [(&first, "1\n"), (&first, &start), (&second, "2\n3"), (&first, "\n")] {
         client.write_all(text.as_bytes()).unwrap();
@@ -102,7 +103,7 @@ fn stored_lines_of_concurrent_clients_stay_whole() {
     }
     drop(second);
     let wanted = format!("1\n2\n{start}\n3");
-    eventually("all lines", || std::fs::read_to_string(&path).unwrap().eq(&wanted).then_some(()).ok_or("others"));
+    eventually("all lines", || std::fs::read_to_string(&path).unwrap().eq(&wanted).ok_or("others"));
 }
 
 #[test]
@@ -243,7 +244,9 @@ fn jitter_delays_replies_and_keeps_their_order() {
     let server = serving(&["--jitter", "50ms", "--seed", "1"]);
     let client = dial(server.addr);
     let start = Instant::now();
-    (0..30).for_each(|_| assert_echoes(&client, b"x"));
+    for _ in 0..30 {
+        assert_echoes(&client, b"x");
+    }
     assert!(start.elapsed() > Duration::from_millis(150), "{:?}", start.elapsed());
     assert_echoes(&client, &random_bytes(1, 2_000_000));
 }

@@ -128,7 +128,10 @@ fn write_until_stuck(mut stream: &TcpStream, bytes: &mut impl Iterator<Item = Ve
         let mut rest = block.as_slice();
         while !rest.is_empty() {
             match stream.write(rest) {
-                Ok(written) => (taken, rest) = (taken + written, &rest[written..]),
+                Ok(written) => {
+                    taken += written;
+                    rest = &rest[written..];
+                }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => return taken,
                 Err(error) => panic!("after {taken} bytes: {error}"),

@@ -71,6 +71,8 @@ fn low_file_limit_leaves_connections_and_is_named_in_rejection() {
     let server = serving_with_file_limit(64, &["--workers", "8"]);
     server.process.err.line_with("only 8 connections beside 8 workers");
     let clients: Vec<_> = (0..9).map(|_| dial(server.addr)).collect();
-    clients[..8].iter().for_each(|client| assert_echoes(client, b"x"));
+    for client in &clients[..8] {
+        assert_echoes(client, b"x");
+    }
     server.process.err.line_with("because of the limit of open files");
 }

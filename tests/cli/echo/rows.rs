@@ -27,17 +27,21 @@ fn decode_histogram(text: &str) -> Histogram<u64> {
     let mut stream = &bytes[..];
     assert_eq!((stream.get_u32(), stream.get_u32() as usize), (0x1c84_9314, bytes.len() - 8));
     assert_eq!(stream.get_u16() % 31, 0, "the header of a zlib stream");
-    let (mut encoded, mut is_last) = (Vec::new(), false);
+    let mut encoded = Vec::new();
+    let mut is_last = false;
     while !is_last {
         is_last = stream.get_u8() == 1;
-        let (length, complement) = (stream.get_u16_le(), stream.get_u16_le());
+        let length = stream.get_u16_le();
+        let complement = stream.get_u16_le();
         assert_eq!(length, !complement);
         encoded.extend(stream.copy_to_bytes(length.into()));
     }
     let mut encoded = &encoded[..];
     assert_eq!((encoded.get_u32(), encoded.get_u32() as usize), (0x1c84_9313, encoded.len() - 32));
     assert_eq!(encoded.get_u32(), 0, "the offset of the counts");
-    let (digits, low, high) = (encoded.get_u32() as u8, encoded.get_u64(), encoded.get_u64());
+    let digits = encoded.get_u32() as u8;
+    let low = encoded.get_u64();
+    let high = encoded.get_u64();
     assert_eq!(encoded.get_f64(), 1.0);
     let mut latency = Histogram::new_with_bounds(low, high, digits).unwrap();
     let values: Vec<_> = latency.iter_all().map(|value| value.value_iterated_to()).collect();
@@ -69,7 +73,8 @@ fn periodic_reports_add_up_to_summary() {
     let summary = events.pop().unwrap();
     assert_eq!(summary["event"], "summary");
     assert!((2..=6).contains(&events.len()), "{events:?}");
-    let (mut ops, mut seconds) = (0.0, 0.0);
+    let mut ops = 0.0;
+    let mut seconds = 0.0;
     for row in &events {
         let number = |key: &str| row[key].as_f64().unwrap_or_else(|| panic!("no {key} in {row}"));
         assert_eq!((&row["event"], &row["errors"]), (&"interval".into(), &0.into()), "{row}");
@@ -77,7 +82,8 @@ fn periodic_reports_add_up_to_summary() {
         let per_s = (number("ops") - ops) / passed;
         assert!(passed < 0.05 || (number("ops_per_s") - per_s).abs() < 1.0 + per_s / 10.0, "{per_s}: {row}");
         assert!(["p50_us", "p99_us", "max_us"].map(|key| row[key].as_f64()).is_sorted(), "{row}");
-        (ops, seconds) = (number("ops"), number("seconds"));
+        ops = number("ops");
+        seconds = number("seconds");
     }
     assert_eq!((ops, seconds), (summary["messages"].as_f64().unwrap(), summary["seconds"].as_f64().unwrap()));
     let before_last = events[events.len() - 2]["seconds"].as_f64().unwrap();
@@ -105,7 +111,9 @@ fn exported_histograms_match_periodic_reports() {
     let export = ["--export", file.to_str().unwrap(), "--interval", "400ms", "--json"];
     let events = events(&bench(&server, &export).expect(0));
     let log = std::fs::read_to_string(&file).unwrap();
-    let (mut before, mut starts, mut next) = (0, 0, 0.0);
+    let mut before = 0;
+    let mut starts = 0;
+    let mut next = 0.0;
     let mut rows = events.iter();
     for line in log.lines() {
         if let Some(comment) = line.strip_prefix('#') {

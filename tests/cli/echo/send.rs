@@ -97,13 +97,15 @@ fn stdin_of_any_size_is_echoed_unchanged() {
 #[test]
 #[ignore = "slow"]
 fn large_file_arrives_from_its_offset_and_a_later_write_does_not_change_it() {
-    let (mut file, listener) = (tempfile::tempfile().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let mut file = tempfile::tempfile().unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let bytes = random_bytes(1, 1_000_003).repeat(80);
     file.write_all(&bytes).and_then(|()| file.seek(SeekFrom::Start(5))).unwrap();
     let mut command = tcp_echo();
     command.args(["send", &listener.local_addr().unwrap().to_string(), "--no-echo", "--json"]);
     let sender = command.stdin(file.try_clone().unwrap()).stdout(Stdio::piped()).spawn().unwrap();
-    let (mut stream, mut received) = (listener.accept().unwrap().0, vec![0; bytes.len() - 5 - 1000]);
+    let mut stream = listener.accept().unwrap().0;
+    let mut received = vec![0; bytes.len() - 5 - 1000];
     stream.shutdown(Shutdown::Write).and_then(|()| stream.read_exact(&mut received)).unwrap();
     let summary: Value = serde_json::from_slice(&sender.wait_with_output().unwrap().stdout).unwrap();
     assert_eq!(summary["sent_bytes"], bytes.len() - 5);

@@ -20,7 +20,8 @@ fn round_trip(server: &Server, stream: &[u8]) -> Vec<u8> {
     let connection = dial(server.addr);
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            let (mut rest, mut output) = (stream, &connection);
+            let mut rest = stream;
+            let mut output = &connection;
             for size in [1, 2, 7, 4095, 65_537, 3, 131_073, 300_001].into_iter().cycle() {
                 let (part, after) = rest.split_at(rest.len().min(size));
                 output.write_all(part).unwrap();
@@ -109,7 +110,8 @@ fn server_rejects_clients_while_at_connection_limit() {
         ("length", with_length(b"hello"), with_length(WHY.as_bytes())),
     ] {
         let server = serving(&["--max-conns", "2", "--frame", framing]);
-        let (first, second) = (dial(server.addr), dial(server.addr));
+        let first = dial(server.addr);
+        let second = dial(server.addr);
         assert_echoes(&first, &hello);
         assert_echoes(&second, &hello);
         let mut third = dial(server.addr);
@@ -135,8 +137,10 @@ fn server_rejects_clients_while_at_connection_limit() {
 #[test]
 fn only_idle_or_stalled_connections_are_closed() {
     let server = serving(&["--frame", "lines", "--idle-timeout", "3s"]);
-    let (silent, mut half, active, non_reader) =
-        (dial(server.addr), dial(server.addr), dial(server.addr), dial(server.addr));
+    let silent = dial(server.addr);
+    let mut half = dial(server.addr);
+    let active = dial(server.addr);
+    let non_reader = dial(server.addr);
     half.write_all(b"half").unwrap();
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -242,7 +246,8 @@ fn stalled_client_delays_shutdown_by_at_most_five_seconds() {
         server.process.err.text()
     );
     let events = server.process.out.events();
-    let (end, summary) = (&events[events.len() - 2], &events[events.len() - 1]);
+    let end = &events[events.len() - 2];
+    let summary = &events[events.len() - 1];
     assert_eq!((&end["event"], &end["reason"]), (&"disconnect".into(), &"cut".into()), "it ends like any other: {end}");
     assert_eq!((&summary["event"], &summary["interrupted"]), (&"summary".into(), &true.into()), "{summary}");
     let seconds = summary["seconds"].as_f64().unwrap();
@@ -366,7 +371,8 @@ fn help_and_version_go_to_stdout() {
 #[test]
 fn server_writes_ready_file_and_notifies_systemd() {
     let dir = tempfile::tempdir().unwrap();
-    let (file, socket) = (dir.path().join("ready.json"), dir.path().join("notify"));
+    let file = dir.path().join("ready.json");
+    let socket = dir.path().join("notify");
     std::fs::write(&file, "of an earlier life").unwrap();
     let systemd = UnixDatagram::bind(&socket).unwrap();
     systemd.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();

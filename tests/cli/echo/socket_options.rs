@@ -50,7 +50,8 @@ fn unusable_bind_address_is_reported() {
 /// A keepalive timer appears as 2 in the column `tr` of /proc/net/tcp.
 fn has_keepalive_timers(port: u16, server: SocketAddr) -> (bool, bool) {
     let table = std::fs::read_to_string(proc("net/tcp")).unwrap();
-    let (client, server) = (format!(":{port:04X}"), format!(":{:04X}", server.port()));
+    let client = format!(":{port:04X}");
+    let server = format!(":{:04X}", server.port());
     let has = |own: &str, other: &str| {
         let rows = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
         rows.into_iter()

@@ -84,7 +84,8 @@ fn server_replaces_socket_file_only_if_it_is_stale() {
     assert_eq!(round_trip(&path, b"taken over"), b"taken over");
 
     // The server must not replace another program's socket. Test a listener that never accepts connections, and a datagram socket.
-    let (busy, datagrams) = (dir.path().join("busy"), dir.path().join("datagrams"));
+    let busy = dir.path().join("busy");
+    let datagrams = dir.path().join("datagrams");
     let _busy = UnixListener::bind(&busy).unwrap();
     let _datagrams = UnixDatagram::bind(&datagrams).unwrap();
     // A socket that does not listen refuses clients, as one with a full backlog does on macOS.

@@ -22,7 +22,7 @@ fn tools_work_with_a_file_for_clients() {
     bench.args(["--timeout=1m", "--nodes", &node.addr.to_string()]);
     let mut bench = Process::start(bench);
     // A client sends its second write only after the answer to its first.
-    eventually("three keys", || (ctl(&["list", "--keys", "bench/"]).lines().count() > 2).then_some(()).ok_or("fewer"));
+    eventually("three keys", || (ctl(&["list", "--keys", "bench/"]).lines().count() > 2).ok_or("fewer"));
     bench.signal("INT");
     assert_eq!(bench.wait_for_exit().code(), Some(130));
     let summary = bench.out.event("summary");

@@ -1,11 +1,12 @@
 //! Tests of whole clusters with keys: what a capture shows, wrong clocks, and rolling changes under load.
 
-use netbelt_os::lock::Mutex;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use netbelt_os::lock::Mutex;
 
 use super::{Keys, has, succeeded};
 use crate::common::cluster::{Cluster, reserve_port};
@@ -149,7 +150,8 @@ fn clocks_that_are_50_years_off_do_not_matter() {
     if !Path::new(&library).exists() {
         return crate::common::skip("faketime");
     }
-    let (keys, cluster) = (Keys::new(), Cluster::of_three_not_started());
+    let keys = Keys::new();
+    let cluster = Cluster::of_three_not_started();
     let mut nodes = [(0, "+50y"), (1, "-50y"), (2, "+0")].map(|(number, offset)| {
         let mut command = keys.on(cluster.command(number), &["a"]);
         command.env("LD_PRELOAD", &library).env("FAKETIME", offset);
@@ -158,7 +160,9 @@ fn clocks_that_are_50_years_off_do_not_matter() {
     });
     let years = nodes.each_ref().map(|node| node.process.err.line_with("serves https")[..4].parse::<i32>().unwrap());
     assert!(years[0] - years[2] >= 49 && years[2] - years[1] >= 49, "{years:?}");
-    nodes.iter().for_each(|node| keys.wait_for_write(&[node.addr], &["client"]));
+    for node in &nodes {
+        keys.wait_for_write(&[node.addr], &["client"]);
+    }
     wait_for_view(&keys, cluster.addr(0), &["client"], "3 of 3 nodes answer, 1 more may fail");
     for node in &mut nodes {
         node.stop(); // lets the library remove its files
@@ -184,10 +188,13 @@ fn roll(keys: &Keys, rounds: &[Round], first_binary: Option<&Path>) -> (Cluster,
     };
     let mut nodes = [0, 1, 2].map(|number| start(number, &rounds[0], first_binary));
     let addrs = cluster.addrs();
-    addrs.iter().for_each(|addr| keys.wait_for_write(&[*addr], rounds[0].client_files));
+    for addr in &addrs {
+        keys.wait_for_write(&[*addr], rounds[0].client_files);
+    }
     let written = AtomicUsize::new(0);
     for round in &rounds[1..] {
-        let (is_done, failures) = (AtomicBool::new(false), Mutex::new(Vec::new()));
+        let is_done = AtomicBool::new(false);
+        let failures = Mutex::new(Vec::new());
         let write = || {
             while !is_done.load(Ordering::Relaxed) {
                 let key = format!("load/{}", written.fetch_add(1, Ordering::Relaxed));

@@ -32,7 +32,8 @@ impl Site {
         if !has(&["curl", "nginx", "haproxy", "prometheus"]) {
             return None;
         }
-        let (keys, addrs) = (Keys::new(), [(); 3].map(|()| free_addr()));
+        let keys = Keys::new();
+        let addrs = [(); 3].map(|()| free_addr());
         let [nginx, haproxy, prometheus] = [(); 3].map(|()| free_addr());
         keys.keygen(&["--read-only", "a"], "monitor.key");
         keys.keygen(&["--token", "monitor.key"], "monitor.token");
@@ -83,8 +84,10 @@ impl Site {
 
     /// Sends a request through HAProxy until it succeeds, and returns the body.
     fn through_haproxy(&self, path: &str, flags: &[&str]) -> String {
-        let (port, token) = (self.haproxy.port(), self.keys.token("client"));
-        let (resolve, url) = (format!("{NAME}:{port}:127.0.0.1"), format!("https://{NAME}:{port}{path}"));
+        let port = self.haproxy.port();
+        let token = self.keys.token("client");
+        let resolve = format!("{NAME}:{port}:127.0.0.1");
+        let url = format!("https://{NAME}:{port}{path}");
         let arguments =
             [&["--cacert", "client", "--oauth2-bearer", &token, "--resolve", &resolve, &url], flags].concat();
         eventually(path, || {

@@ -73,7 +73,8 @@ fn every_node_rejects_changes_with_the_read_only_token() {
 
 #[test]
 fn client_file_cannot_be_derived_from_a_read_only_file() {
-    let (keys, mut keygen) = (Keys::new(), raft_node());
+    let keys = Keys::new();
+    let mut keygen = raft_node();
     keygen.args(["keygen", "--client"]).arg(keys.path("monitor"));
     run(keygen).expect(2).expect_stderr(&["is a read-only key"]);
 }

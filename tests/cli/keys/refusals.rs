@@ -18,7 +18,8 @@ fn start_two(keys: &Keys, files: [&[&str]; 2]) -> (Cluster, [TestNode; 2]) {
 #[test]
 fn peer_with_another_key_is_refused() {
     let keys = Keys::new();
-    let (a, b) = (keys.name("a"), keys.name("b"));
+    let a = keys.name("a");
+    let b = keys.name("b");
     let (_cluster, [n1, n2]) = start_two(&keys, [&["a"], &["b"]]);
     n1.process
         .err
@@ -48,7 +49,8 @@ fn peer_without_a_key_is_refused() {
 #[test]
 fn client_without_the_key_is_refused() {
     let keys = Keys::new();
-    let (a, b) = (keys.name("a"), keys.name("b"));
+    let a = keys.name("a");
+    let b = keys.name("b");
     let node = keys.node(&["a"]);
     for command in ["list", "status", "leader"] {
         let command = &[command, "--timeout", "30s"];
@@ -105,10 +107,12 @@ fn only_the_certificate_of_a_node_can_act_as_that_node() {
         return;
     }
     let keys = Keys::new();
-    let (node, a) = (keys.node(&["a"]), keys.name("a"));
+    let node = keys.node(&["a"]);
+    let a = keys.name("a");
     sign(&keys, "n2", Some("a"));
     sign(&keys, "n4", None);
-    let (url, token) = (format!("https://{}/peer", node.addr), format!("authorization: Bearer {}", keys.token("a")));
+    let url = format!("https://{}/peer", node.addr);
+    let token = format!("authorization: Bearer {}", keys.token("a"));
     let dial = |from: &str, flags: &[&str]| {
         keys.curl(
             &[&["--cacert", "client", "-H", &token, "-H", &format!("netbelt-from: {from}"), &url], flags].concat(),
@@ -158,8 +162,8 @@ fn wrong_token_is_refused() {
     }
     let keys = Keys::new();
     let node = keys.node(&["a"]);
-    let (url, token) =
-        (format!("https://{}/kv/colour", node.addr), format!("authorization: Bearer {}", keys.token("b")));
+    let url = format!("https://{}/kv/colour", node.addr);
+    let token = format!("authorization: Bearer {}", keys.token("b"));
     let why = format!("the token is wrong. Send the token of the key {}", keys.name("a"));
     assert!(keys.curl(&["--cacert", "a", "-H", &token, &url]).stdout.contains(&why));
     node.process.err.line_with(&why);
@@ -168,7 +172,8 @@ fn wrong_token_is_refused() {
 
 #[test]
 fn forced_cluster_does_not_take_a_refusal_for_an_outage() {
-    let (keys, cluster) = (Keys::new(), Cluster::of_three_not_started());
+    let keys = Keys::new();
+    let cluster = Cluster::of_three_not_started();
     let mut nodes = [0, 1, 2].map(|number| TestNode::start(keys.on(cluster.command(number), &["a"])));
     keys.wait_for_write(&[cluster.addr(0)], &["a"]);
     keys.ctl(&[cluster.addr(0)], &["a"], &["get", "colour"]).expect(0);

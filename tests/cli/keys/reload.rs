@@ -82,7 +82,8 @@ fn streams_of_a_removed_key_end_and_others_stay_open() {
         watcher.out.line_with("green");
         watcher
     };
-    let (removed, kept) = ([watch("a"), watch("monitor")], watch("b"));
+    let removed = [watch("a"), watch("monitor")];
+    let kept = watch("b");
     switch(&keys, &node, "own", &["b"]);
     keys.ctl(&[node.addr], &["b"], &["set", "colour", "red", "--timeout", "60s"]).expect(0);
     kept.out.line_with("red");
@@ -94,15 +95,20 @@ fn streams_of_a_removed_key_end_and_others_stay_open() {
 
 #[test]
 fn cluster_changes_its_key_without_a_restart_and_drops_the_node_that_keeps_the_old_one() {
-    let (keys, cluster) = (Keys::new(), Cluster::of_three_not_started());
+    let keys = Keys::new();
+    let cluster = Cluster::of_three_not_started();
     let files = ["0", "1", "2"];
     let nodes = [0, 1, 2].map(|number| {
         keys.write(files[number], &keys.text("a"));
         TestNode::start(keys.on(cluster.command(number), &[files[number]]))
     });
-    nodes.iter().for_each(|node| keys.wait_for_write(&[node.addr], &["a"]));
+    for node in &nodes {
+        keys.wait_for_write(&[node.addr], &["a"]);
+    }
     for step in [&["a", "b"][..], &["b"]] {
-        (0..2).for_each(|number| switch(&keys, &nodes[number], files[number], step));
+        for number in 0..2 {
+            switch(&keys, &nodes[number], files[number], step);
+        }
     }
     let set = ["set", "secret", "1"];
     eventually("a write with the new key", || succeeded(keys.ctl(&[nodes[0].addr], &["b"], &set)));

@@ -1,5 +1,6 @@
 //! The client of the store, against a real node.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use netbelt::client::{Client, Condition, Error, Field, Lifetime, Op, OpResult, Relation, Span, Txn};
@@ -51,12 +52,12 @@ async fn transaction_has_typed_result_for_each_operation() {
         panic!("{result:?}")
     };
     assert!(replaced.value == "1" && replaced.created == Some(1) && deleted[0].key == "b", "{result:?}");
-    assert!(matches!(&results[..], [OpResult::Get { items, more: true, .. }] if items[1].value == "2"), "{results:?}");
+    assert_matches!(&results[..], [OpResult::Get { items, more: true, .. }] if items[1].value == "2", "{results:?}");
     assert_eq!(client.lease(*lease).await.unwrap().unwrap().keys, ["a"]);
     assert!(client.revoke(*lease).await.unwrap() && !client.revoke(*lease).await.unwrap());
     let late = client.put_with("a", "", Condition::Always, Lifetime::Lease(*lease)).await;
-    assert!(matches!(late, Err(Error::NoLease(_))), "{late:?}");
-    assert!(matches!(client.get_at("a", Some(9)).await, Err(Error::Future(3))));
+    assert_matches!(late, Err(Error::NoLease(_)));
+    assert_matches!(client.get_at("a", Some(9)).await, Err(Error::Future(3)));
 }
 
 #[tokio::test]

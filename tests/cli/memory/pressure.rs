@@ -35,12 +35,15 @@ fn check_endless_writes(store: Store, commands: &[Command; 3], dir_of: impl Fn(u
     nodes.iter().for_each(wait_until_ready);
     let leads = |node: &Server| metric(node.addr, "is_leader") == 1;
     let leader = eventually("a leader", || nodes.iter().position(leads).ok_or("none"));
-    let (addr, follower) = (nodes[leader].addr, (leader + 1) % 3);
+    let addr = nodes[leader].addr;
+    let follower = (leader + 1) % 3;
     let (keys, refusal) = store.fill(addr, VALUE);
     assert_eq!((keys, metric(addr, "max_data_bytes")), (33, LIMIT), "{refusal:?}");
 
     nodes[follower].process.kill();
-    (0..8 * keys).for_each(|number| assert_ne!(store.put(addr, &format!("k{}", number % keys), VALUE).status, 507));
+    for number in 0..8 * keys {
+        assert_ne!(store.put(addr, &format!("k{}", number % keys), VALUE).status, 507);
+    }
     nodes[follower] = start_limited(&commands[follower]).unwrap();
     wait_until_ready(&nodes[follower]);
     assert_eq!(metric(nodes[follower].addr, "keys"), 33);
@@ -48,13 +51,18 @@ fn check_endless_writes(store: Store, commands: &[Command; 3], dir_of: impl Fn(u
     if crate::common::system::is_proc_hidden() {
         return crate::common::skip("Linux (the metric of resident memory)");
     }
-    let (full, log) = (metric(addr, "resident_memory_bytes"), dir_of(leader).join("log"));
-    let (snapshots, disk) = (metric(addr, "snapshots_total"), bytes_in(&log));
-    (0..keys).for_each(|number| drop(store.request(addr, "DELETE", &format!("k{number}")).expect(200)));
+    let full = metric(addr, "resident_memory_bytes");
+    let log = dir_of(leader).join("log");
+    let snapshots = metric(addr, "snapshots_total");
+    let disk = bytes_in(&log);
+    for number in 0..keys {
+        store.request(addr, "DELETE", &format!("k{number}")).expect(200);
+    }
     eventually("memory and disk space", || {
-        let (resident, used) = (metric(addr, "resident_memory_bytes"), bytes_in(&log));
+        let resident = metric(addr, "resident_memory_bytes");
+        let used = bytes_in(&log);
         let has_shrunk = resident < full - LIMIT / 2 && used < disk && metric(addr, "snapshots_total") > snapshots;
-        has_shrunk.then_some(()).ok_or(format!("memory {full} -> {resident}, disk {disk} -> {used}"))
+        has_shrunk.ok_or(format!("memory {full} -> {resident}, disk {disk} -> {used}"))
     });
 }
 
@@ -83,14 +91,19 @@ fn concurrent_large_writes_take_turns() {
     let request = http::request("POST", "/kv", &[], body.as_bytes());
     // Together, the first parts exceed the memory for bodies.
     let (start, rest) = request.split_at(request.len() - 1);
-    let (addr, all_connected) = (node.addr, Barrier::new(6));
+    let addr = node.addr;
+    let all_connected = Barrier::new(6);
     let write = || {
         let mut client = http::Http::connect(addr).unwrap();
         client.send(start).unwrap();
         all_connected.wait();
         client.send(rest).and_then(|()| client.read_response(false)).unwrap().expect(200);
     };
-    std::thread::scope(|scope| (0..6).for_each(|_| drop(scope.spawn(write))));
+    std::thread::scope(|scope| {
+        for _ in 0..6 {
+            scope.spawn(write);
+        }
+    });
 }
 
 #[test]
@@ -105,7 +118,8 @@ fn escapes_and_quoted_input_stay_within_the_memory() {
     }
     let page = http::get(node.addr, "/kv").unwrap().expect(200);
     assert!(page.body.len() < 5_000_000 && page.text().contains(r#""more":true,"next":"a""#));
-    let (get, put) = (json!({ "get": { "prefix": "" } }), json!({ "put": { "key": "d", "value": "" } }));
+    let get = json!({ "get": { "prefix": "" } });
+    let put = json!({ "put": { "key": "d", "value": "" } });
     assert_eq!(send("POST", "/txn", json!({ "then": [get] })).expect(413).json()["code"], "too_large");
     let written = send("POST", "/txn", json!({ "then": [put, get] })).expect(200).json();
     assert_eq!(written, json!({ "succeeded": true, "version": 4, "results": null }));
@@ -128,14 +142,16 @@ fn replica_returns_the_memory_of_its_backlog_after_an_absence() {
     let mut replicas = Replicas::of_three(&[]);
     let value = format!("\"{}\"", "v".repeat(100_000));
     replicas.kill(2);
-    (0..800).for_each(|number| drop(replicas.put(0, &format!("k{}", number % 20), &value)));
+    for number in 0..800 {
+        replicas.put(0, &format!("k{}", number % 20), &value);
+    }
     let full = metric(replicas.addr(0), "resident_memory_bytes");
     replicas.start(2);
     replicas.wait_same();
     for number in 0..3 {
         eventually("free memory", || {
             let resident = metric(replicas.addr(number), "resident_memory_bytes");
-            (resident < full - 40 * MIB).then_some(()).ok_or(format!("node {number}: {full} -> {resident}"))
+            (resident < full - 40 * MIB).ok_or(format!("node {number}: {full} -> {resident}"))
         });
     }
 }

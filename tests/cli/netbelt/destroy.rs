@@ -72,7 +72,8 @@ fn data_of_a_node_that_was_started_by_hand_stays() {
 fn original_runs_on_if_its_copy_is_destroyed() {
     let place = Place::new("raft");
     place.cluster("up 1").expect(0);
-    let (original, copy) = (place.dir.path().join(".raft-cluster"), place.dir.path().join("copy"));
+    let original = place.dir.path().join(".raft-cluster");
+    let copy = place.dir.path().join("copy");
     fs::create_dir_all(copy.join("n1")).unwrap();
     for file in ["cluster", "n1.pid", "n1/LOCK", "n1/netbelt.json"] {
         fs::copy(original.join(file), copy.join(file)).unwrap();

@@ -275,7 +275,8 @@ fn scripts_run_with_busybox_and_installed_tools() {
     if busybox.is_empty() {
         return skip("busybox");
     }
-    let (place, path) = (Place::new("raft"), program_dir());
+    let place = Place::new("raft");
+    let path = program_dir();
     let applets = Command::new(&busybox).arg("--list").output().unwrap().stdout;
     for applet in String::from_utf8(applets).unwrap().lines() {
         symlink(&busybox, path.path().join(applet)).unwrap();

@@ -23,9 +23,11 @@ fn long_options(help: &str) -> Vec<&str> {
 
 #[test]
 fn every_command_fits_on_a_screen_and_points_to_the_long_help() {
-    let (mut pending, mut count) = (vec![Vec::new()], 0);
+    let mut pending = vec![Vec::new()];
+    let mut count = 0;
     while let Some(words) = pending.pop() {
-        let (short, long) = (help(&words, "-h"), help(&words, "--help"));
+        let short = help(&words, "-h");
+        let long = help(&words, "--help");
         assert!(short.lines().count() <= 40 && short.lines().all(|line| line.chars().count() <= 100), "{short}");
         assert!(short.ends_with(&format!("{} --help' for all options and details.\n", words.join(" "))), "{short}");
         assert_eq!(subcommands(&short), subcommands(&long));

@@ -52,7 +52,8 @@ fn node_with_a_key_requires_it_and_has_it_in_the_examples() {
         run(place.command(netbelt(), words)).expect(0);
     }
     place.cluster("up 1 --key-file belt.key").expect(0);
-    let (addr, dir) = (place.line("nodes"), place.dir.path());
+    let addr = place.line("nodes");
+    let dir = place.dir.path();
     http::get(addr.parse().unwrap(), "/").unwrap().expect(400);
     assert!(paste(&format!("  curl --cacert belt.key https://{addr}/"), dir).contains("the request has no token"));
     let page = paste(&format!("  curl -K belt.curl https://{addr}/"), dir);

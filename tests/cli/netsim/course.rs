@@ -97,7 +97,9 @@ fn take_course(tab: &mut Tab, hand: Hand) {
     tab.assert_legible();
     tab.screenshot("overview");
     leave_overview(tab, hand, "#begin");
-    (1..=ATTEMPTS.len()).for_each(|chapter| take_chapter(tab, hand, chapter));
+    for chapter in 1..=ATTEMPTS.len() {
+        take_chapter(tab, hand, chapter);
+    }
     assert_eq!(tab.get("isOverview()"), true);
     tab.screenshot("overview-solved");
     tab.open(&tab.url.clone());

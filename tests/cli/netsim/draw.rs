@@ -150,7 +150,8 @@ fn broadcast_arrows_end_in_same_column() {
 
 #[test]
 fn colour_theme_follows_browser_setting_by_default() {
-    let (light, dark) = (".f-paper{fill:#ffffff}", ".f-paper{fill:#0d1117}");
+    let light = ".f-paper{fill:#ffffff}";
+    let dark = ".f-paper{fill:#0d1117}";
     let both = picture(SPLIT, &[]);
     assert!(both.contains(light) && both.contains(dark) && both.contains("prefers-color-scheme:dark"), "{both}");
     let only = picture(SPLIT, &["--theme", "light"]);
@@ -308,7 +309,8 @@ fn invalid_trace_file_is_rejected() {
 fn routine_heartbeats_are_hidden_by_default() {
     let beats = "nodes 3 prevote=off\nfire 1 election\ndeliver all\npropose 1 x\ndeliver all\nfire 1 heartbeat\ndeliver all\n\
         fire 1 heartbeat\ndeliver all\n";
-    let (few, all) = (picture(beats, &[]), picture(beats, &["--heartbeats"]));
+    let few = picture(beats, &[]);
+    let all = picture(beats, &["--heartbeats"]);
     let count = |svg: &str| svg.matches("<title>append_entries from n1 to n2, term 1</title>").count();
     assert_eq!((count(&few), count(&all)), (1, 2), "the first one tells what is committed: {few}");
     assert!(few.contains("Not shown: 2 heartbeats") && !all.contains("Not shown"), "{few}");

@@ -27,7 +27,8 @@ fn play_each_lesson(tab: &mut Tab) {
     assert_eq!(lessons.len(), 19);
     for name in lessons {
         tab.choose("lessons", &name);
-        let (clicks, protocol) = (step_to_the_end(tab), name.split('-').next().unwrap());
+        let clicks = step_to_the_end(tab);
+        let protocol = name.split('-').next().unwrap();
         tab.assert_shows("alerts", "End of the lesson");
         tab.save_and_replay(protocol);
         let tutorial =
@@ -120,7 +121,8 @@ fn clicks_and_keys_become_a_script_and_a_link() {
         assert!(script.contains(&format!("\n{line}")), "{line}: {script}");
     }
     tab.click("#share");
-    let (link, hash) = (tab.get("$('link').value"), tab.text("hash"));
+    let link = tab.get("$('link').value");
+    let hash = tab.text("hash");
     tab.open(link.as_str().unwrap());
     assert_eq!(tab.text("hash"), hash);
     tab.choose("lessons", "bully-election");
@@ -164,8 +166,11 @@ fn hour_of_raft_keeps_memory_flat_and_the_page_responsive() {
     tab.choose("lessons", "raft-replication");
     tab.get("{ window.turns = 0; setInterval(() => turns += pending); }");
     let [before, after] = [1, 11].map(|count| {
-        (0..count).for_each(|_| tab.command("pass 300000"));
-        let (module, turns) = (tab.get("simulator.memory.buffer.byteLength"), tab.get("turns"));
+        for _ in 0..count {
+            tab.command("pass 300000");
+        }
+        let module = tab.get("simulator.memory.buffer.byteLength");
+        let turns = tab.get("turns");
         tab.browser.call("HeapProfiler.collectGarbage", &json!({}));
         let heap = tab.browser.call("Runtime.getHeapUsage", &json!({}));
         (module.as_f64().unwrap() + heap["usedSize"].as_f64().unwrap(), turns.as_u64().unwrap())

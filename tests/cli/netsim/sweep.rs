@@ -41,7 +41,8 @@ fn links_are_used_only_on_request() {
     let run = |more: &[&str]| {
         sim(&[&["raft", "--seed", "3", "--nodes", "3", "--until", "1s"], more].concat()).expect(0).stdout
     };
-    let (usual, on_links) = (run(&[]), run(&["--links"]));
+    let usual = run(&[]);
+    let on_links = run(&["--links"]);
     assert!(
         !usual.contains("Mbit/s") && on_links.contains("links of 20 Mbit/s, round trip 200ms"),
         "{usual}{on_links}"

@@ -1,9 +1,9 @@
 //! The page of `netsim play` in headless Chromium, driven with the mouse and the keyboard.
 
-use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
+use std::{assert_matches, fs};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -56,7 +56,7 @@ impl Tab {
         static IS_BUILT: LazyLock<bool> = LazyLock::new(|| {
             let built =
                 Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/play.sh")).arg(FILE).output().unwrap();
-            assert!(matches!(built.status.code(), Some(0 | 3)), "{}", String::from_utf8_lossy(&built.stderr));
+            assert_matches!(built.status.code(), Some(0 | 3), "{}", String::from_utf8_lossy(&built.stderr));
             built.status.success()
         });
         if !*IS_BUILT {

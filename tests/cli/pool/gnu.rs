@@ -126,7 +126,9 @@ fn compare_list(list: &str) {
         threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
     });
     let mut counts = BTreeMap::<_, usize>::new();
-    compared.iter().for_each(|(outcome, _)| *counts.entry(outcome).or_default() += 1);
+    for (outcome, _) in &compared {
+        *counts.entry(outcome).or_default() += 1;
+    }
     eprintln!("{} command lines: {counts:?}", compared.len());
     let reports: Vec<_> = compared.into_iter().filter_map(|(_, report)| report).collect();
     assert!(reports.is_empty(), "{}", reports.join("\n"));

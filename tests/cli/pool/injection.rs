@@ -145,10 +145,12 @@ fn text_that_reaches_a_shell_indirectly_is_whole_or_refused() {
         if script.starts_with("script") && Command::new("script").arg("--version").output().is_err() {
             return crate::common::skip("bsdutils");
         }
-        let (script, dir) = (script.replace('@', "printf [%s] {1}"), program_dir());
+        let script = script.replace('@', "printf [%s] {1}");
+        let dir = program_dir();
         let go = |job| run_pool_in(dir.path(), "", &["--shell=bash", &script, ":::", job]);
         assert_eq!(go("plain").expect(0).stdout, "[plain]", "{script}");
-        let (job, result) = ("a  b; touch ran", go("a  b; touch ran"));
+        let job = "a  b; touch ran";
+        let result = go("a  b; touch ran");
         let is_refused = result.code == Some(6) && result.stderr.contains("would read the value as code");
         assert_eq!(result.stdout, if is_refused { String::new() } else { format!("[{job}]") }, "{script}");
         assert!(!dir.path().join("ran").exists(), "{script}");
@@ -213,7 +215,7 @@ fn value_in_nested_code_is_exact_or_refused() {
         for (event, job) in events.iter().zip(jobs) {
             let is_refused = event["attempts"] == 0 && event["error"].to_string().contains("as code");
             let may_refuse = !accepts_all && job != "plain";
-            prop_assert!(event["stdout"] == format!("<{job}>\0") || is_refused && may_refuse, "{words:?}: {event}");
+            prop_assert!(event["stdout"] == format!("<{job}>\0") || (is_refused && may_refuse), "{words:?}: {event}");
         }
         prop_assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "{:?}", words);
     });

@@ -117,7 +117,8 @@ fn run_can_be_resumed_after_pool_is_killed() {
     command.current_dir(dir.path());
     let (mut process, mut stdin) = Process::start_with_stdin(command);
     stdin.write_all(seq(5).as_bytes()).unwrap();
-    let (log, started_file) = (dir.path().join("log"), dir.path().join("begun"));
+    let log = dir.path().join("log");
+    let started_file = dir.path().join("begun");
     eventually("two lines in the log, and the third job", || match fs::read_to_string(&log).unwrap_or_default() {
         text if text.lines().count() == 3 && started_file.exists() => Ok(()),
         text => Err(text),
@@ -287,7 +288,8 @@ fn resumed(commands: &[&str], jobs: &str, arguments: &[&str]) -> String {
 
 #[test]
 fn resumed_run_continues_the_job_numbers_of_the_log() {
-    let (list, echo) = ("a\n\nb\nc\n", ["echo", "{#}", "{}"]);
+    let list = "a\n\nb\nc\n";
+    let echo = ["echo", "{#}", "{}"];
     assert_eq!(resumed(&["echo 1 a", "echo 2 ''", "echo 3 b"], list, &echo), "4 c\n");
     assert_eq!(resumed(&["echo 1 a", "echo 2 b"], list, &echo), "3 c\n");
     assert_eq!(
@@ -314,7 +316,8 @@ fn log_that_an_editor_has_saved_can_be_resumed() {
         fs::write(dir.path().join("log"), text).unwrap();
         run_pool_in(dir.path(), "a\nb\nc\n", &["-k", "--joblog", "log", "--resume", "echo"])
     };
-    let (a, b) = (line("a"), line("b"));
+    let a = line("a");
+    let b = line("b");
     for text in [format!("\u{feff}{HEADER}\r\n{a}\r\n\r\n{b}\n \n"), format!("{a}\n{HEADER}\n{b}\n")] {
         assert_eq!(resume(text).expect(0).stdout, "c\n");
     }
@@ -381,7 +384,9 @@ fn jobs_that_get_the_signal_after_the_pool_run_again() {
         let jobs = pids(&dir.path().join("pids"), 2);
         process.signal("INT");
         process.err.line_with("no new jobs start");
-        jobs.iter().for_each(|job| signal(job.parse().unwrap(), name));
+        for job in &jobs {
+            signal(job.parse().unwrap(), name);
+        }
         assert_eq!(process.wait_for_exit().code(), Some(130));
         assert_eq!(lines(&dir.path().join("log")).len(), 0, "{name} {trap}");
         fs::write(dir.path().join("second"), "").unwrap();

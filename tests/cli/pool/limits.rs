@@ -1,5 +1,7 @@
 //! Tests behaviour under low limits on open files, processes and threads.
 
+use std::assert_matches;
+
 use super::*;
 use crate::common::limits::{idle_user, limited_to};
 use crate::common::{Process, executable, run};
@@ -181,7 +183,7 @@ fn no_tool_panics_when_threads_cannot_be_created() {
                 refused += 1;
                 assert!(result.stderr.contains("ulimit -u"), "{arguments:?}, {processes}: {}", result.stderr);
             }
-            assert!(matches!(result.code, Some(0 | 3 | 6 | 143)), "{arguments:?}, {processes}: {result:?}");
+            assert_matches!(result.code, Some(0 | 3 | 6 | 143), "{arguments:?}, {processes}: {result:?}");
         }
         assert!(refused > 0, "{arguments:?}: one process is too few for any");
     }

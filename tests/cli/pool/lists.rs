@@ -97,7 +97,8 @@ fn csv_in_another_form_gives_the_same_jobs() {
 #[test]
 fn ambiguous_csv_is_rejected_with_its_cause() {
     let dir = tempfile::tempdir().unwrap();
-    let (numbered, named) = (&["echo", "{1}"][..], &["--header", "echo", "{New name}"][..]);
+    let numbered = &["echo", "{1}"][..];
+    let named = &["--header", "echo", "{New name}"][..];
     for (list, command, code, cause) in [
         ("a;1,5\nb;2\n", numbered, 6, "line 1 seems to be separated by semicolons (add --colsep ';'"),
         ("Report\na\t1\n", numbered, 6, "line 2 seems to be separated by tabs"),

@@ -107,7 +107,8 @@ fn open_gate(path: &Path) {
 
 /// Returns true if the tools can read the mark of a daemon. Otherwise reports that the test is skipped.
 pub(crate) fn finds_daemons() -> bool {
-    netbelt_os::IS_LINUX && netbelt_os::process::has_list() || system::has_linux("a list of processes with their marks")
+    (netbelt_os::IS_LINUX && netbelt_os::process::has_list())
+        || system::has_linux("a list of processes with their marks")
 }
 
 /// Removes the portable implementation's warning about surviving processes.

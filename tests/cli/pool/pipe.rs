@@ -35,7 +35,9 @@ fn complete_records_run_while_stdin_is_open() {
 fn memory_does_not_grow_with_the_input() {
     let (mut process, mut stdin) = Process::start_with_stdin(pool(&["-j2", "--pipe", "--shell", "sleep 0.01"]));
     let mebibyte = format!("{}\n", "x".repeat(1023)).repeat(1024);
-    (0..128).for_each(|_| stdin.write_all(mebibyte.as_bytes()).unwrap());
+    for _ in 0..128 {
+        stdin.write_all(mebibyte.as_bytes()).unwrap();
+    }
     let peak = system::peak_memory(process.pid());
     assert!(peak < 48 << 20, "{peak} bytes");
     drop(stdin);

@@ -19,7 +19,8 @@ fn command_line_of_a_release_keeps_its_result() {
     write_script(&echo, "#!/bin/sh\necho \"$@\"\n");
     let prelude = format!("{SERVE}\necho='{}'", echo.display());
     let mut reports = Vec::new();
-    let (mut all, mut wrong_results) = (0, 0);
+    let mut all = 0;
+    let mut wrong_results = 0;
     for entry in lines.chunk_by(|_, next| !next.starts_with("$ ")) {
         let marked = |mark| entry.iter().find_map(|line| line.strip_prefix(mark));
         let printed = entry[1..].iter().filter(|line| !line.starts_with("! ") && !line.starts_with("? "));

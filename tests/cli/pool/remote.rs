@@ -30,7 +30,8 @@ impl Farm {
             crate::common::skip("openssh-server");
             return None;
         }
-        let (net, dir) = (Net::of(3, &["pool", "a", "b"])?, program_dir());
+        let net = Net::of(3, &["pool", "a", "b"])?;
+        let dir = program_dir();
         let at = dir.path().display();
         fs::create_dir_all("/run/sshd").unwrap();
         let mut keygen = Command::new("ssh-keygen");

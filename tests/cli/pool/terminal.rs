@@ -1,10 +1,10 @@
 //! Tests `worker-pool` under a real shell in a pseudo-terminal: Ctrl-Z, `fg`, jobs that use the terminal, and the progress bar.
 
-use netbelt_os::lock::Mutex;
 use std::io::{Read, Write};
 use std::process::Child;
 use std::sync::Arc;
 
+use netbelt_os::lock::Mutex;
 use pty_process::Size;
 use pty_process::blocking::Pty;
 
@@ -30,8 +30,10 @@ impl Terminal {
             shell = if let Some(value) = value { shell.env(name, value) } else { shell.env_remove(name) };
         }
         let shell = shell.spawn(inside).expect("there is bash");
-        let (pty, output) = (Arc::new(pty), Arc::new(Mutex::new(String::new())));
-        let (from, to) = (Arc::clone(&pty), Arc::clone(&output));
+        let pty = Arc::new(pty);
+        let output = Arc::new(Mutex::new(String::new()));
+        let from = Arc::clone(&pty);
+        let to = Arc::clone(&output);
         std::thread::spawn(move || {
             let mut chunk = [0; 4096];
             while let Ok(length @ 1..) = (&*from).read(&mut chunk) {

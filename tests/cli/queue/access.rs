@@ -61,8 +61,10 @@ fn jwt((key, issuer): &(SigningKey, String), subject: &str, claims: &Value) -> S
 
 #[test]
 fn credentials_file_logs_in() {
-    let (operator, system, account, user) =
-        (identity(b'O', 1), identity(b'A', 2), identity(b'A', 3), identity(b'U', 4));
+    let operator = identity(b'O', 1);
+    let system = identity(b'A', 2);
+    let account = identity(b'A', 3);
+    let user = identity(b'U', 4);
     let limits =
         json!({ "subs": -1, "data": -1, "payload": -1, "conn": -1, "disk_storage": -1, "streams": -1, "consumer": -1 });
     let settings = format!(

@@ -47,7 +47,9 @@ fn no_job_is_lost_when_workers_and_server_fail() {
     assert!(jobs.iter().map(|job| job["job"].as_u64().unwrap()).eq(1..=JOBS as u64), "each job has one result");
     assert_eq!(follower.out.events().len(), JOBS + 1);
     let mut runs = BTreeMap::<u64, usize>::new();
-    nats.lines("runs").iter().for_each(|number| *runs.entry(number.parse().unwrap()).or_default() += 1);
+    for number in &nats.lines("runs") {
+        *runs.entry(number.parse().unwrap()).or_default() += 1;
+    }
     let repeated: BTreeSet<_> = runs.iter().filter(|(_, count)| **count > 1).map(|(number, _)| *number).collect();
     let named = summary["double_runs"].as_array().unwrap().iter().map(|double| double["job"].as_u64().unwrap());
     let named: BTreeSet<_> = named.collect();
@@ -139,7 +141,7 @@ fn late_failure_of_a_successful_job_is_not_dead() {
     let Some(nats) = Nats::start() else { return };
     nats.submit("a\n");
     let paused = nats.worker(&["-j", "1", "--shell", ": {}; kill -STOP $PPID; false"]);
-    eventually("the start", || is_stopped(&paused).then_some(()).ok_or("it runs"));
+    eventually("the start", || is_stopped(&paused).ok_or("it runs"));
     let _successor = nats.worker(&["echo"]);
     nats.results(0);
     paused.signal("CONT");

@@ -77,7 +77,8 @@ fn long_output_is_printed_whole_or_reported() {
     nats.submit("300000\n2\n");
     let _worker = nats.worker(&["-j", "1", "seq"]);
     let (jobs, _) = nats.results(0);
-    let (file, whole) = (jobs[0]["stdout_file"].as_str().unwrap(), numbers(300_000));
+    let file = jobs[0]["stdout_file"].as_str().unwrap();
+    let whole = numbers(300_000);
     assert!(nats.run("results", &[]).expect(0).stdout == whole.clone() + "1\n2\n");
     let expect_excerpt = || {
         let printed = nats.run("results", &[]).expect(6).expect_stderr(&["the output of 1 job is incomplete"]);

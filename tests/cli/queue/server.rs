@@ -95,7 +95,8 @@ impl Nats {
 
     /// Publishes a message, and returns the JSON response. `headers` is empty, or a block that starts with `NATS/1.0`.
     pub(super) fn request(&self, subject: &str, headers: &str, body: &str) -> Value {
-        let (length, total) = (headers.len(), headers.len() + body.len());
+        let length = headers.len();
+        let total = headers.len() + body.len();
         let start = if length == 0 { format!("PUB {subject} reply") } else { format!("HPUB {subject} reply {length}") };
         let mut lines = self.send(&format!("SUB reply 1\r\n{start} {total}\r\n{headers}{body}\r\n"));
         serde_json::from_str(&lines.find(|line| line.starts_with('{')).unwrap()).unwrap()

@@ -116,8 +116,8 @@ fn load(nats: &Nats, sample: &str) {
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
     for line in sample.lines() {
         let message: Value = serde_json::from_str(line).unwrap();
-        let (subject, headers) =
-            (message["subject"].as_str().unwrap(), message["headers"].as_str().unwrap_or_default());
+        let subject = message["subject"].as_str().unwrap();
+        let headers = message["headers"].as_str().unwrap_or_default();
         let mut body = message["body"].as_str().map_or_else(|| message["body"].to_string(), str::to_owned);
         let ends_tuesday = subject.ends_with(".tuesday") && body.contains(r#""is_complete":true"#);
         if headers.contains("tuesday:3") || headers.contains("tuesday.3.") || ends_tuesday {

@@ -89,7 +89,9 @@ fn shutdown_of_worker_and_job_returns_the_job() {
         let mut worker = nats.worker(&["-j", "2", "--shell", &script]);
         let job = eventually("the start", || nats.lines("pids").get(round).cloned().ok_or("none")).parse().unwrap();
         let order = if handler == "-" { [job, worker.pid()] } else { [worker.pid(), job] };
-        order.into_iter().for_each(|pid| signal(pid, "TERM"));
+        for pid in order {
+            signal(pid, "TERM");
+        }
         assert!(worker.wait_for_exit().success());
         assert_eq!(nats.stored_jobs(), 1, "{}", worker.err.text());
     }

@@ -276,7 +276,9 @@ fn start_faulty_node(status: Option<&'static str>) -> String {
         let _ = std::io::copy(&mut stream, &mut std::io::sink());
     };
     std::thread::spawn(move || {
-        listener.incoming().map_while(Result::ok).for_each(|stream| drop(std::thread::spawn(move || serve(stream))));
+        for stream in listener.incoming().map_while(Result::ok) {
+            std::thread::spawn(move || serve(stream));
+        }
     });
     addr
 }

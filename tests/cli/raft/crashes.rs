@@ -33,7 +33,8 @@ impl Bench {
     }
 
     fn server(&self) -> Command {
-        let (disk, flags) = (self.disk(), self.flags);
+        let disk = self.disk();
+        let flags = self.flags;
         if self.is_etcd {
             etcd(
                 &disk,

@@ -332,7 +332,8 @@ fn start_failing_node() -> std::net::SocketAddr {
     std::thread::spawn(move || {
         let mut lost = false;
         for mut stream in listener.incoming().map_while(Result::ok) {
-            let (mut request, mut bytes) = (String::new(), [0; 4096]);
+            let mut request = String::new();
+            let mut bytes = [0; 4096];
             while !request.contains("\r\n\r\n") {
                 match stream.read(&mut bytes) {
                     Ok(count @ 1..) => request += &String::from_utf8_lossy(&bytes[..count]),
@@ -485,8 +486,10 @@ fn control_characters_are_escaped_in_output() {
         return;
     }
     let fixture = Fixture::new();
-    let (key, value) = ("user/\x1b[2J\n7", "two\nlines\t\x1b]0;title\x07\\ \u{9b}é");
-    let (shown_key, shown) = (r"user/\x1b[2J\n7", r"two\nlines\t\x1b]0;title\x07\\ \u{9b}é");
+    let key = "user/\x1b[2J\n7";
+    let value = "two\nlines\t\x1b]0;title\x07\\ \u{9b}é";
+    let shown_key = r"user/\x1b[2J\n7";
+    let shown = r"two\nlines\t\x1b]0;title\x07\\ \u{9b}é";
     let mut watch = Process::start(fixture.command(&["watch", "--after", "0", "--count", "2"]));
     fixture.prints(&["set", key, value]);
     assert_eq!(fixture.prints(&["list"]), format!("{shown_key}\t{shown}\n"));

@@ -18,7 +18,8 @@ fn benchmark_prints_exactly_one_summary() {
         let quantiles = ["p50", "p90", "p99", "p999", "max"].map(|name| summary[format!("{kind}_{name}_us")].as_f64());
         assert!(quantiles.is_sorted() && quantiles[0] > Some(0.0), "{summary}");
         // `pause` is the longest gap between responses. It must be at least the average gap, and at most the duration of the run.
-        let (pause, responses) = (count(&format!("{kind}_pause_us")), count(&format!("{kind}s")));
+        let pause = count(&format!("{kind}_pause_us"));
+        let responses = count(&format!("{kind}s"));
         let time = (summary["seconds"].as_f64().unwrap() * 1e6) as u64;
         assert!((time / (responses + 1)..time + 10_000).contains(&pause), "{summary}");
     }

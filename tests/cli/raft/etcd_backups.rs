@@ -51,7 +51,9 @@ fn each_command_reads_the_file_like_a_backup_of_raft_ctl() {
     let home = data_dir();
     let dir = home.path();
     let node = TestNode::start(member(dir, ""));
-    (0..3).rev().for_each(|number| node.set(&format!("k{number}"), &"v".repeat(number * 3000)));
+    for number in (0..3).rev() {
+        node.set(&format!("k{number}"), &"v".repeat(number * 3000));
+    }
     ctl(dir, &node, "set short 1 --ttl 1000500ms").expect(0);
     ctl(dir, &node, "del k1").expect(0);
     let file = save(&node, &dir.join("saved"));
@@ -80,7 +82,8 @@ fn each_command_reads_the_file_like_a_backup_of_raft_ctl() {
     assert_eq!(restored.json()["dataBytes"], node.get("/status").json()["dataBytes"]);
     assert_eq!(utl(dir, "restore saved --data-dir kept --keep-revisions").expect(0).json()["version"], 5);
     assert_eq!(utl(dir, "restore saved.db --data-dir exported").expect(0).json()["version"], 5);
-    let (offline, online) = (TestNode::alone(dir), TestNode::start(node_in(dir, "n2")));
+    let offline = TestNode::alone(dir);
+    let online = TestNode::start(node_in(dir, "n2"));
     online.wait_healthy();
     ctl(dir, &online, "restore saved").expect(0);
     for target in [offline, online] {
@@ -126,17 +129,19 @@ fn lease_keeps_its_remaining_time() {
 #[test]
 fn file_from_a_member_without_a_majority_is_marked_as_stale() {
     let home = data_dir();
-    let (dir, [a, b]) = (home.path(), [reserved(), reserved()]);
+    let dir = home.path();
+    let [a, b] = [reserved(), reserved()];
     let start = |name: &str, addr| {
         let ports = format!("--listen-client-urls {ANY} --listen-peer-urls http://{addr}");
         TestNode::start(etcd(dir, &format!("--name {name} {ports} --initial-cluster a=http://{a},b=http://{b}")))
     };
-    let (node, other) = (start("a", a), start("b", b));
+    let node = start("a", a);
+    let other = start("b", b);
     node.set("k", "v");
     // Older formats have no such mark.
-    eventually("the switch", || (node.get("/status").json()["dataFormat"] == 4).then_some(()).ok_or("an older format"));
+    eventually("the switch", || (node.get("/status").json()["dataFormat"] == 4).ok_or("an older format"));
     drop(other);
-    eventually("no leader", || node.get("/status").json()["leaderId"].is_null().then_some(()).ok_or("a leader"));
+    eventually("no leader", || node.get("/status").json()["leaderId"].is_null().ok_or("a leader"));
     assert!(is_database(&save(&node, &dir.join("saved"))));
     for line in ["status saved", "restore saved --data-dir data", "export saved --out exported"] {
         utl(dir, line).expect(0).expect_stderr(&["may lack acknowledged writes"]);
@@ -155,9 +160,7 @@ fn member_with_a_full_disk_sends_the_file() {
     let write =
         |number: u32| node.request("POST", "/kv", &http::set_body(&number.to_string(), &"v".repeat(1 << 19))).status;
     let stored = (0..).take_while(|number| write(*number) == 200).count();
-    eventually("a halt", || {
-        (write(0) != 200 && node.get("/status").json()["role"] == "halted").then_some(()).ok_or("none")
-    });
+    eventually("a halt", || (write(0) != 200 && node.get("/status").json()["role"] == "halted").ok_or("none"));
     assert!(is_database(&save(&node, &dir.join("saved"))));
     assert!(utl(dir, "status saved").expect(0).json()["totalKey"].as_u64() > Some(stored as u64));
 }
@@ -182,7 +185,9 @@ fn member_sends_its_own_format_only_beyond_the_data_limit_of_its_memory() {
 
     let node = TestNode::start(member(dir, ""));
     node.wait_healthy();
-    (full..3 * full).for_each(|batch| assert_eq!(fill(&node, batch), 200));
+    for batch in full..3 * full {
+        assert_eq!(fill(&node, batch), 200);
+    }
     drop(node);
     let node = TestNode::start(with_memory(128, &member(dir, "")).unwrap());
     node.process.err.line_with("the store is full");

@@ -89,7 +89,8 @@ fn tuning_of_etcd_3_6_is_ignored_and_a_full_store_is_logged_at_its_start() {
 
 #[test]
 fn wrong_or_refused_setting_ends_before_a_port_is_bound() {
-    let (dir, taken) = (data_dir(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let dir = data_dir();
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let ports = format!("--listen-peer-urls=http://{} --listen-client-urls={ANY}", taken.local_addr().unwrap());
     let refused = "ETCD_ROOT_PASSWORD=secret ETCD_ROOT_PASSWORD_FILE=f ALLOW_NONE_AUTHENTICATION=no ETCD_CFG_NAME=a ETCD_CONF_FILE=f \
         --peer-cert-file=f ETCD_PEER_TRUSTED_CA_FILE=f --peer-auto-tls --peer-client-cert-auth=maybe --peer-crl-file=f --auto-tls \
@@ -137,10 +138,12 @@ fn wrong_or_refused_setting_ends_before_a_port_is_bound() {
 
 #[test]
 fn cluster_grows_and_keeps_clients_and_peers_apart() {
-    let (dir, peers) = (data_dir(), [reserved(), reserved(), reserved()]);
+    let dir = data_dir();
+    let peers = [reserved(), reserved(), reserved()];
     let start = |number: usize, size: usize, state: &str| {
         let members: Vec<_> = (0..size).map(|number| format!("n{number}=http://{}", peers[number])).collect();
-        let (peer, members) = (peers[number], members.join(","));
+        let peer = peers[number];
+        let members = members.join(",");
         let line = format!(
             "--name n{number} --listen-client-urls {ANY} --listen-peer-urls http://{peer} --initial-cluster {members} \
              --initial-cluster-state {state}"
@@ -156,7 +159,7 @@ fn cluster_grows_and_keeps_clients_and_peers_apart() {
         let wanted = json!([[format!("http://{}", node.addr)], [format!("http://{}", peers[number])]]);
         eventually("the URLs of a member", || {
             let member = nodes[0].request("POST", "/v3/cluster/member/list", "{}").json()["members"][number].clone();
-            (json!([member["clientURLs"], member["peerURLs"]]) == wanted).then_some(()).ok_or(member)
+            (json!([member["clientURLs"], member["peerURLs"]]) == wanted).ok_or(member)
         });
     }
     let mut status = raft_ctl();

@@ -27,14 +27,16 @@ fn metrics<const N: usize>(node: &TestNode, names: [&str; N]) -> [u64; N] {
 fn wait_for_limit(node: &TestNode, mib: u64) {
     eventually(&format!("a history of {mib} MiB"), || {
         let limit = metric(node, "max_history_bytes");
-        (limit == mib * MIB).then_some(()).ok_or(limit)
+        (limit == mib * MIB).ok_or(limit)
     });
 }
 
 /// Writes `count` values to `keys` keys. An update takes 1 MB of the history.
 fn write(node: &TestNode, keys: usize, count: usize) {
     let value = "x".repeat(500_000);
-    (0..count).for_each(|number| node.set(&format!("k{}", number % keys), &value));
+    for number in 0..count {
+        node.set(&format!("k{}", number % keys), &value);
+    }
 }
 
 fn member(dir: &Path, peers: &[SocketAddr; 3], number: usize, flags: &str) -> Command {
@@ -65,7 +67,8 @@ fn history_grows_unless_its_limit_is_given() {
 #[test]
 #[ignore = "slow"]
 fn grown_history_survives_restarts_and_needs_every_member() {
-    let (dir, peers) = (data_dir(), [reserved(), reserved(), reserved()]);
+    let dir = data_dir();
+    let peers = [reserved(), reserved(), reserved()];
     let start = |number, flags: &str| {
         TestNode::start(member(dir.path(), &peers, number, &format!("--quota-backend-bytes {} {flags}", 32 * MIB)))
     };
@@ -95,7 +98,8 @@ fn grown_history_survives_restarts_and_needs_every_member() {
 #[test]
 #[ignore = "slow"]
 fn history_follows_the_free_disk_space_of_a_connected_follower() {
-    let (dir, peers) = (data_dir(), [reserved(), reserved(), reserved()]);
+    let dir = data_dir();
+    let peers = [reserved(), reserved(), reserved()];
     let mount = |number| Mount::tmpfs(&dir.path().join(format!("disk{number}")), "4g");
     let Some(disks) = (0..3).map(mount).collect::<Option<Vec<_>>>() else { return };
     let flags = format!("--quota-backend-bytes {}", 16 * MIB);
@@ -118,7 +122,8 @@ fn history_follows_the_free_disk_space_of_a_connected_follower() {
 #[test]
 #[ignore = "slow"]
 fn small_new_member_receives_only_the_history_that_it_has_room_for() {
-    let (dir, [a, b]) = (data_dir(), [reserved(), reserved()]);
+    let dir = data_dir();
+    let [a, b] = [reserved(), reserved()];
     let start = |mib, name, peer, flags: &str| {
         let line = format!("--name {name} --listen-client-urls {ANY} --listen-peer-urls http://{peer} {flags}");
         with_memory(mib, &etcd(dir.path(), &line)).map(TestNode::start)
@@ -138,12 +143,14 @@ fn small_new_member_receives_only_the_history_that_it_has_room_for() {
 #[test]
 #[ignore = "slow"]
 fn small_nodes_keep_their_total_with_a_stalled_watcher_and_a_snapshot() {
-    let (dir, peers) = (data_dir(), [reserved(), reserved(), reserved()]);
+    let dir = data_dir();
+    let peers = [reserved(), reserved(), reserved()];
     let start = |number| with_memory(256, &member(dir.path(), &peers, number, "")).map(TestNode::start);
     let Some(nodes) = (0..3).map(start).collect::<Option<Vec<_>>>() else { return };
     nodes.iter().for_each(TestNode::wait_healthy);
     let first = leader(&nodes);
-    let (leader, follower) = (&nodes[first], &nodes[(first + 1) % 3]);
+    let leader = &nodes[first];
+    let follower = &nodes[(first + 1) % 3];
 
     let mut keys = 8;
     for (more_keys, mib) in [(0, 48), (50, 24), (40, 12)] {
@@ -173,7 +180,7 @@ fn small_nodes_keep_their_total_with_a_stalled_watcher_and_a_snapshot() {
             let [index, data, history, held] =
                 metrics(follower, ["applied_index", "data_bytes", "history_bytes", "held_history_bytes"]);
             assert!(data + history <= 60 * MIB && data + history + held <= 72 * MIB, "{data} + {history} + {held}");
-            (index >= applied).then_some(()).ok_or(index)
+            (index >= applied).ok_or(index)
         });
         assert!(has_received, "the follower caught up without a snapshot");
     }

@@ -158,9 +158,11 @@ fn copy_from_the_same_start_over_a_compacted_log_is_refused() {
     home.sh("cp -R data older");
     let value = "x".repeat(1_000_000);
     eventually("a compaction", || {
-        (0..10).for_each(|_| node.set("large", &value));
+        for _ in 0..10 {
+            node.set("large", &value);
+        }
         let is_there = home.path().join("data/member/log/00000000000000000001.log").exists();
-        (!is_there).then_some(()).ok_or("the first segment exists")
+        (!is_there).ok_or("the first segment exists")
     });
     drop(node);
     home.sh("cp -R data whole; cp -R older/* data");
@@ -223,15 +225,17 @@ fn interrupted_restore_and_first_start_can_be_repeated() {
 
 #[test]
 fn member_without_its_folder_is_rejected_and_survivor_can_be_forced() {
-    let (home, [a, b]) = (Home(data_dir()), [reserved(), reserved()]);
+    let home = Home(data_dir());
+    let [a, b] = [reserved(), reserved()];
     let start = |name, addr| {
         let urls = format!("--listen-client-urls {ANY} --listen-peer-urls http://{addr}");
         TestNode::start(etcd(home.path(), &format!("--name {name} {urls} --initial-cluster a=http://{a},b=http://{b}")))
     };
-    let (first, second) = (start("a", a), start("b", b));
+    let first = start("a", a);
+    let second = start("b", b);
     eventually("a write", || {
         let response = first.request("POST", "/kv", r#"{"key":"k","value":"1"}"#);
-        (response.status == 200).then_some(()).ok_or(response.text())
+        (response.status == 200).ok_or(response.text())
     });
     drop(second);
     home.sh("rm -r b.etcd/*");

@@ -67,7 +67,7 @@ fn wait_for_voters(node: &TestNode, count: usize) {
     eventually("the voters", || {
         let all = members(node);
         let is_ready = |member: &Value| member["isLearner"] != true && member["clientURLs"].is_array();
-        (all.len() == count && all.iter().all(is_ready)).then_some(()).ok_or(json!(all))
+        (all.len() == count && all.iter().all(is_ready)).ok_or(json!(all))
     });
 }
 
@@ -95,7 +95,8 @@ fn restore(dir: &Path, flags: &str) -> Command {
 
 #[test]
 fn copy_starts_only_if_its_node_never_had_a_peer() {
-    let (home, [a, b]) = (data_dir(), named(["a", "b"]));
+    let home = data_dir();
+    let [a, b] = named(["a", "b"]);
     let dir = home.path();
     fs::create_dir_all(dir.join("a.etcd/empty/inner")).unwrap();
     fs::write(dir.join("a.etcd/empty/inner/thesis"), "").unwrap();
@@ -134,7 +135,8 @@ fn copy_starts_only_if_its_node_never_had_a_peer() {
 
 #[test]
 fn old_copy_is_stopped_by_member_that_never_met_the_original() {
-    let (home, [a, b, c, late]) = (data_dir(), named(["a", "b", "c", "d"]));
+    let home = data_dir();
+    let [a, b, c, late] = named(["a", "b", "c", "d"]);
     let dir = home.path();
     write(&start(dir, a, &[a], ""), "1");
     copy(dir, "a.etcd", "old");
@@ -172,7 +174,8 @@ fn moved_members_do_not_dial_their_stored_addresses() {
 
 #[test]
 fn node_with_another_token_joins_only_after_member_add() {
-    let (home, [a, b, c, d]) = (data_dir(), named(["a", "b", "c", "d"]));
+    let home = data_dir();
+    let [a, b, c, d] = named(["a", "b", "c", "d"]);
     let dir = home.path();
     let joining =
         |member, token| start(dir, member, &[a, member], &format!("{EXISTING} --initial-cluster-token={token}"));
@@ -189,7 +192,8 @@ fn node_with_another_token_joins_only_after_member_add() {
 
 #[test]
 fn log_gets_the_address_of_a_moved_member_but_an_update_is_not_undone() {
-    let (home, [a, b, c, planned, actual]) = (data_dir(), named(["a", "b", "c", "c", "c"]));
+    let home = data_dir();
+    let [a, b, c, planned, actual] = named(["a", "b", "c", "c", "c"]);
     let dir = home.path();
     let [first, _second, third] = [a, b, c].map(|member| start(dir, member, &[a, b, c], ""));
     write(&first, "1");
@@ -205,13 +209,14 @@ fn log_gets_the_address_of_a_moved_member_but_an_update_is_not_undone() {
     let _third = start(dir, actual, &[a, b, actual], "");
     eventually("the new address", || {
         let member = members(&first).remove(2);
-        (member["peerURLs"] == urls(actual) && member["ID"] == update["ID"]).then_some(()).ok_or(member)
+        (member["peerURLs"] == urls(actual) && member["ID"] == update["ID"]).ok_or(member)
     });
 }
 
 #[test]
 fn advice_names_the_flags_of_etcd() {
-    let (home, [a, b, c]) = (data_dir(), named(["a", "b", "c"]));
+    let home = data_dir();
+    let [a, b, c] = named(["a", "b", "c"]);
     let dir = home.path();
     let _other = start(dir, ("c", b.1), &[], "");
     let founder = start(dir, a, &[a, b], "");
@@ -226,7 +231,8 @@ fn advice_names_the_flags_of_etcd() {
 
 #[test]
 fn stale_list_cuts_no_member_off() {
-    let (home, [a, b, old, c, future]) = (data_dir(), named(["a", "b", "c", "c", "d"]));
+    let home = data_dir();
+    let [a, b, old, c, future] = named(["a", "b", "c", "c", "d"]);
     let dir = home.path();
     let [first, second, third] = [a, b, old].map(|member| start(dir, member, &[a, b, old], ""));
     write(&first, "1");
@@ -254,7 +260,8 @@ fn stale_list_cuts_no_member_off() {
 #[test]
 fn members_of_the_restore_or_else_of_the_start_become_one_cluster() {
     for is_named in [true, false] {
-        let (home, all) = (data_dir(), named(["a", "b", "c"]));
+        let home = data_dir();
+        let all = named(["a", "b", "c"]);
         let dir = home.path();
         back_up(dir);
         let nodes = [0, 1, 2].map(|number| {
@@ -272,7 +279,8 @@ fn members_of_the_restore_or_else_of_the_start_become_one_cluster() {
 
 #[test]
 fn single_restored_member_serves_and_grows() {
-    let (home, [a, b, c]) = (data_dir(), named(["a", "b", "c"]));
+    let home = data_dir();
+    let [a, b, c] = named(["a", "b", "c"]);
     let dir = home.path();
     back_up(dir);
     assert_eq!(run(tool("etcdutl", dir, "snapshot status backup")).expect(0).json()["totalKey"], 1);
@@ -298,7 +306,8 @@ fn peer_certificate_admits_a_member_and_client_certificate_does_not() {
     if !has(&["openssl"]) {
         return;
     }
-    let (home, [a, b]) = (data_dir(), named(["a", "b"]));
+    let home = data_dir();
+    let [a, b] = named(["a", "b"]);
     let dir = home.path();
     let mut issue = Command::new("sh");
     issue.current_dir(dir).arg("-ec").arg(
@@ -351,7 +360,8 @@ fn peer_certificate_admits_a_member_and_client_certificate_does_not() {
 
 #[test]
 fn added_member_keeps_its_id_and_learner_waits_for_its_promotion() {
-    let (home, [a, b, c, moved, absent]) = (data_dir(), named(["a", "b", "c", "b", "d"]));
+    let home = data_dir();
+    let [a, b, c, moved, absent] = named(["a", "b", "c", "b", "d"]);
     let dir = home.path();
     let urls = |(_, addr): Member| json!([format!("http://{addr}")]);
     let change = |node: &TestNode, verb: &str, body: Value| {
@@ -388,7 +398,7 @@ fn added_member_keeps_its_id_and_learner_waits_for_its_promotion() {
     let third = start(dir, c, &[a, b, c], EXISTING);
     eventually("the vote of c", || {
         let member = members(&first).remove(2);
-        (member["name"] == "c" && member["isLearner"] != true).then_some(()).ok_or(member)
+        (member["name"] == "c" && member["isLearner"] != true).ok_or(member)
     });
     assert_eq!(members(&first)[1]["isLearner"], true);
     for _ in 0..2 {

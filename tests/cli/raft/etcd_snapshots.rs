@@ -43,7 +43,8 @@ fn read(node: &TestNode) -> (u64, Value) {
 #[test]
 fn snapshot_of_etcd_keeps_its_revisions_also_in_a_new_member() {
     let home = data_dir();
-    let (dir, expected) = (home.path(), content(&unpack(home.path())));
+    let dir = home.path();
+    let expected = content(&unpack(home.path()));
     let status = utl(dir, "status plain.db").expect(0).json();
     let judged: Value = serde_json::from_slice(&fs::read(dir.join("status.json")).unwrap()).unwrap();
     assert_eq!([&status["hash"], &status["revision"]], [&judged["hash"], &judged["revision"]]);
@@ -75,7 +76,8 @@ fn snapshot_of_etcd_keeps_its_revisions_also_in_a_new_member() {
 #[test]
 fn backup_keeps_its_revisions_only_with_the_option_or_through_an_export() {
     let home = data_dir();
-    let (dir, (latest, keys)) = (home.path(), content(&unpack(home.path())));
+    let dir = home.path();
+    let (latest, keys) = content(&unpack(home.path()));
     restore(dir, "source", "plain.db").expect(0);
     run(tool("raft-node", dir, "dump --data-dir source --out backup")).expect(0);
     assert_eq!(utl(dir, "export backup --out exported").expect(0).json()["revision"], latest);
@@ -94,7 +96,8 @@ fn export_replaces_a_file_only_with_force_and_never_its_input() {
     unpack(dir);
     restore(dir, "n1", "plain.db").expect(0);
     run(tool("raft-node", dir, "dump --data-dir n1 --out backup")).expect(0);
-    let (backup, old) = (fs::read(dir.join("backup")).unwrap(), fs::read(dir.join("users.db")).unwrap());
+    let backup = fs::read(dir.join("backup")).unwrap();
+    let old = fs::read(dir.join("users.db")).unwrap();
     fs::write(dir.join("cut"), &backup[..backup.len() - 1]).unwrap();
     let files = fs::read_dir(dir).unwrap().count();
     utl(dir, "export backup --out users.db").expect(1).expect_stderr(&["--force"]);
@@ -140,7 +143,8 @@ fn unusable_snapshot_is_refused_with_its_cause() {
 #[test]
 fn restores_of_one_snapshot_form_a_cluster_only_with_the_same_bump() {
     let home = data_dir();
-    let (dir, (latest, keys)) = (home.path(), content(&unpack(home.path())));
+    let dir = home.path();
+    let (latest, keys) = content(&unpack(home.path()));
     let [one, two] = [reserved(), reserved()];
     let start = |line: String| TestNode::start(tool("raft-node", dir, &line));
     restore(dir, "a", "plain.db --bump-revision 1").expect(0);

@@ -83,7 +83,8 @@ fn links_with_a_key_file_keep_tls13_and_other_callers_are_limited() {
     if !has(&["openssl"]) {
         return;
     }
-    let (home, [a, b]) = (data_dir(), [reserved(), reserved()]);
+    let home = data_dir();
+    let [a, b] = [reserved(), reserved()];
     let dir = home.path();
     let mut keygen = netbelt();
     keygen.current_dir(dir).args(["raft-node", "keygen", "--out", "belt.key"]);
@@ -133,7 +134,8 @@ fn member_dials_only_allowed_names_and_versions() {
     if !has(&["openssl"]) {
         return;
     }
-    let (home, [a, b]) = (data_dir(), [reserved(), reserved()]);
+    let home = data_dir();
+    let [a, b] = [reserved(), reserved()];
     let dir = home.path();
     issue(dir);
     let first = member(dir, "a", a, &format!("{PEER_FILES} a --tls-max-version TLS1.2 --peer-cert-allowed-cn a,b"));

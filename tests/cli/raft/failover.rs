@@ -1,5 +1,6 @@
 //! Tests of a Raft cluster whose leader is killed, paused, stopped or restarted.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::{Value, json};
@@ -126,7 +127,7 @@ fn writes_fail_only_while_majority_is_down() {
     for number in 0..5 {
         let body = set_body("alone", &number.to_string());
         let response = cluster.node(leader).request("POST", "/kv?timeout=300ms", &body);
-        assert!(matches!(response.status, 503 | 504), "{response:?}");
+        assert_matches!(response.status, 503 | 504, "{response:?}");
         let expected = if response.status == 503 { "no leader" } else { "outcome unknown" };
         assert!(response.error().starts_with(expected), "{response:?}");
         let read = cluster.node(leader).get("/kv/before?timeout=300ms").expect(503);
@@ -160,7 +161,8 @@ fn paused_leader_never_serves_stale_read() {
     let writers = Writers::start(&cluster.addrs(), "background", 4);
     for round in 0..4 {
         let leader = cluster.leader();
-        let (old, new) = (format!("old {round}"), format!("new {round}"));
+        let old = format!("old {round}");
+        let new = format!("new {round}");
         cluster.node(leader).set("k", &old);
         // Connect to the leader before pausing it. Once a new leader has acknowledged a new value, the test sends reads on these
         // connections. Some reads are sent while the old leader is paused, and the others after it resumes.
@@ -208,7 +210,8 @@ fn increment(client: &mut Client, thread: usize, mine: u64) {
             assert_eq!(read.status, 503, "{read:?}");
             continue;
         }
-        let (item, version) = (read.json(), read.json()["version"].to_string());
+        let item = read.json();
+        let version = read.json()["version"].to_string();
         let mut counts: Vec<u64> = serde_json::from_str(item["value"].as_str().unwrap()).unwrap();
         if counts[thread] == mine {
             return;
@@ -218,7 +221,7 @@ fn increment(client: &mut Client, thread: usize, mine: u64) {
         let body = set_body("counter", &json!(counts).to_string());
         match client.request("POST", "/kv?timeout=2s", &[&format!("if-match: \"{version}\"")], &body) {
             Ok(response) if response.status == 200 => return,
-            Ok(response) => assert!(matches!(response.status, 412 | 503 | 504), "{response:?}"),
+            Ok(response) => assert_matches!(response.status, 412 | 503 | 504, "{response:?}"),
             Err(_) => {} // the next read shows whether the write was applied
         }
     }
@@ -229,13 +232,15 @@ fn concurrent_increments_are_not_lost_during_failover() {
     const EACH: u64 = 25;
     let mut cluster = Cluster::of_three();
     cluster.node(0).set("counter", "[0,0,0,0]");
-    let (addrs, done) = (cluster.addrs(), AtomicUsize::new(0));
+    let addrs = cluster.addrs();
+    let done = AtomicUsize::new(0);
     let kill = &netbelt_os::lock::RwLock::new(());
     std::thread::scope(|scope| {
         let before_kill = kill.write();
         let threads: Vec<_> = (0..4)
             .map(|thread| {
-                let (mut client, done) = (Client::new(addrs.clone(), thread), &done);
+                let mut client = Client::new(addrs.clone(), thread);
+                let done = &done;
                 scope.spawn(move || {
                     for mine in 1..=EACH {
                         if mine == EACH {

@@ -37,7 +37,8 @@ fn wiped_nodes_form_no_new_cluster_if_peer_has_data() {
         }
 
         // All nodes report which node has the data, and advise keeping its data directory.
-        let (name, keep) = (Cluster::id(survivor), format!("Keep the data directory of {}", Cluster::id(survivor)));
+        let name = Cluster::id(survivor);
+        let keep = format!("Keep the data directory of {}", Cluster::id(survivor));
         let has_data = format!("{name} has data of cluster {id}");
         for number in wiped {
             wait_for_health(&cluster, number, &["new, empty data directory", &has_data, &keep, "docs/recovery.md"]);

@@ -13,7 +13,8 @@ fn write_is_immediately_visible_on_all_nodes() {
     let leader = cluster.leader();
     for round in 0..4 {
         for writer in 0..3 {
-            let (key, value) = (format!("key/{writer}"), format!("value {round}"));
+            let key = format!("key/{writer}");
+            let value = format!("value {round}");
             let written = cluster.node(writer).request("POST", "/kv", &set_body(&key, &value)).expect(200).json();
             let path = format!("/kv/{}", http::encoded(&key));
             for reader in 0..3 {

@@ -213,7 +213,8 @@ fn stalled_uploads_do_not_block_smaller_requests() {
     let (node, _dir) = alone();
 
     let begin = r#"{"key":"large","value":"v""#;
-    let (body, end) = (begin.to_owned() + &" ".repeat(SENT - begin.len()), "}");
+    let body = begin.to_owned() + &" ".repeat(SENT - begin.len());
+    let end = "}";
     let head = format!("POST /kv HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n", body.len() + end.len());
     let mut unfinished: Vec<_> = (0..100)
         .map(|_| {
@@ -231,7 +232,8 @@ fn stalled_uploads_do_not_block_smaller_requests() {
     for connection in &mut unfinished {
         let _ = connection.send(end);
     }
-    let (mut finished, mut refused) = (0, 0);
+    let mut finished = 0;
+    let mut refused = 0;
     for connection in &mut unfinished {
         match connection.read_response(false) {
             Ok(response) if response.status == 200 => finished += 1,

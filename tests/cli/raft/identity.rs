@@ -25,7 +25,8 @@ pub(super) fn copy(from: &Path, to: &Path) {
 fn wiped_node_is_rejected_until_it_is_added_again() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
-    let (victim, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let victim = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     cluster.node(leader).set("kept", "by two");
     cluster.kill(victim);
     let dir = cluster.dir().join(Cluster::id(victim));
@@ -85,7 +86,8 @@ fn wiped_node_is_rejected_until_it_is_added_again() {
 fn newly_joined_node_rejects_wiped_member() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
-    let (newcomer, victim) = ((leader + 1) % 3, (leader + 2) % 3);
+    let newcomer = (leader + 1) % 3;
+    let victim = (leader + 2) % 3;
     let name = Cluster::id(newcomer);
     cluster.kill(newcomer);
     fs::remove_dir_all(cluster.dir().join(&name)).unwrap();
@@ -126,7 +128,8 @@ fn copied_data_directory_is_rejected_by_default() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let victim = (leader + 1) % 3;
-    let (original, clone) = (cluster.dir().join(Cluster::id(victim)), cluster.dir().join("clone"));
+    let original = cluster.dir().join(Cluster::id(victim));
+    let clone = cluster.dir().join("clone");
     copy(&original, &clone);
     let command = cluster.command_with(victim, "127.0.0.1:0", &clone);
     run(command).expect(6).expect_stderr(&[
@@ -169,9 +172,11 @@ fn clone_disk(from: &Path, to: &Path) {
 fn cloned_disk_is_rejected_after_original_has_restarted() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
-    let (victim, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let victim = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     let name = Cluster::id(victim);
-    let (original, clone) = (cluster.dir().join(&name), cluster.dir().join("clone"));
+    let original = cluster.dir().join(&name);
+    let clone = cluster.dir().join("clone");
     cluster.kill(victim);
     clone_disk(&original, &clone);
     cluster.restart(victim);
@@ -261,9 +266,11 @@ fn cluster_elects_leader_after_hundreds_of_restarts() {
 fn cloned_disk_can_be_approved_without_leader() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
-    let (victim, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let victim = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     let name = Cluster::id(victim);
-    let (original, image) = (cluster.dir().join(&name), cluster.dir().join("image"));
+    let original = cluster.dir().join(&name);
+    let image = cluster.dir().join("image");
     cluster.node(leader).set("kept", "by all");
     cluster.converged();
     cluster.kill(victim);
@@ -297,7 +304,8 @@ fn cloned_disk_can_be_approved_without_leader() {
 fn repeated_connection_failures_are_logged_once() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
-    let (victim, killed) = ((leader + 1) % 3, (leader + 2) % 3);
+    let victim = (leader + 1) % 3;
+    let killed = (leader + 2) % 3;
     cluster.kill(victim);
     fs::remove_dir_all(cluster.dir().join(Cluster::id(victim))).unwrap();
     cluster.restart(victim);
@@ -307,7 +315,8 @@ fn repeated_connection_failures_are_logged_once() {
     let dir = cluster.dir().join(Cluster::id(killed));
     let json =
         |file: &str| -> serde_json::Value { serde_json::from_slice(&fs::read(dir.join(file)).unwrap()).unwrap() };
-    let (identity, starts) = (json("netbelt.json"), json("starts.json"));
+    let identity = json("netbelt.json");
+    let starts = json("starts.json");
     let marks: Vec<_> = starts["marks"].as_array().unwrap().iter().map(|mark| mark.as_str().unwrap()).collect();
     let headers = [
         "connection: upgrade".to_owned(),

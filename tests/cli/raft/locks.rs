@@ -120,7 +120,9 @@ fn holder_that_overwrites_its_key_holds_until_its_lease_ends() {
 #[test]
 fn waiter_ends_with_its_lease_and_with_its_node() {
     let mut cluster = Cluster::of_three_not_started();
-    (0..3).for_each(|number| cluster.restart_with(number, &["--cut"]));
+    for number in 0..3 {
+        cluster.restart_with(number, &["--cut"]);
+    }
     cluster.leader();
     let [first, second, third, fourth] = [(); 4].map(|()| grant(cluster.node(0), "1h"));
     take(cluster.node(0), "a", &first).expect(200);
@@ -138,7 +140,8 @@ fn waiter_ends_with_its_lease_and_with_its_node() {
 fn bad_input_changes_nothing() {
     let (node, _dir) = one_node();
     let lease = grant(&node, "1h");
-    let (good, long) = (json!({ "lease": lease }).to_string(), format!("/locks/{}", "n".repeat(1007)));
+    let good = json!({ "lease": lease }).to_string();
+    let long = format!("/locks/{}", "n".repeat(1007));
     let large = json!({ "lease": lease, "value": "v".repeat((1500 << 10) + 1) }).to_string();
     for (method, path, body, status) in [
         ("POST", "/locks/a", "{}", 400),
@@ -220,7 +223,7 @@ fn signal_or_lost_lock_ends_the_wait_for_children() {
         let mut holder = holder_with_child(&node, dir.path(), &options, "sleep 1000", 0);
         // An idle guard has reported the exit, so the signal is not for the command.
         let guard = &pids(&dir.path().join("guard"), 1)[0];
-        eventually("an idle guard", || (process_state(guard) == Some('S')).then_some(()).ok_or("it runs"));
+        eventually("an idle guard", || (process_state(guard) == Some('S')).ok_or("it runs"));
         if code == 143 {
             holder.signal("TERM");
         } else {
@@ -235,7 +238,8 @@ fn signal_or_lost_lock_ends_the_wait_for_children() {
 #[test]
 fn contenders_run_in_order_and_leave_the_queue_when_they_give_up() {
     let (node, dir) = one_node();
-    let (nodes, log) = ([node.addr], dir.path().join("log"));
+    let nodes = [node.addr];
+    let log = dir.path().join("log");
     let mut holder = contender(&nodes, "a --ttl 1h --value n7:80", "", "acquired");
     let waiter = |number| contender(&nodes, "a --ttl 1h", &format!("echo {number} >> {}", log.display()), "waiting");
     let mut waiters = [0, 1, 2, 3].map(waiter);
@@ -259,7 +263,9 @@ fn signals_reach_the_command_unless_they_are_ignored() {
         "trap 'echo hup' HUP; trap 'echo usr1' USR1; trap 'exit 9' TERM; echo up; while :; do sleep 1 & wait; done";
     let mut process = Process::start(inside(Command::new("nohup"), &lock(&[node.addr], "a", script)));
     process.out.line_with("up");
-    ["HUP", "USR1"].into_iter().for_each(|name| process.signal(name));
+    for name in ["HUP", "USR1"] {
+        process.signal(name);
+    }
     process.out.line_with("usr1");
     process.signal("TERM");
     assert_eq!((process.wait_for_exit().code(), process.out.text()), (Some(9), "up\nusr1\n".to_owned()));
@@ -281,7 +287,7 @@ fn command_uses_the_terminal() {
         if shown == "Stopped" {
             // The shell waits only for raft-ctl. Until the command has stopped too, its `read` can take a key.
             let pid = fs::read_to_string(dir.path().join("pid")).unwrap();
-            eventually("the stop", || (process_state(pid.trim()) == Some('T')).then_some(()).ok_or("the command runs"));
+            eventually("the stop", || (process_state(pid.trim()) == Some('T')).ok_or("the command runs"));
         }
         terminal.send_keys(keys);
     }
@@ -297,7 +303,8 @@ fn all_descendants_are_dead_before_the_next_holder_starts() {
     }
     let (node, dir) = one_node();
     let scene = |fault: &str| {
-        let (firewall, pids) = (Firewall::open(), dir.path().join(fault).display().to_string());
+        let firewall = Firewall::open();
+        let pids = dir.path().join(fault).display().to_string();
         // All ignore SIGTERM. The grandchild has left the session and its parent, and has no mark.
         let family = format!(
             "trap '' TERM; sleep 1000 & (env -u WORKER_POOL_JOB setsid sleep 1000 & echo $! > {pids}); echo $! $$ >> {pids}; echo guard $PPID; wait"
@@ -348,10 +355,11 @@ fn holder_and_waiter_outlast_a_leader_that_hangs() {
     holder.out.event("command_started");
     let mut waiter = contender(&nodes, "a --ttl 20s", "true", "waiting");
     let other = cluster.node((leader + 1) % 3);
-    let (place, clock) = (other.get("/locks/a").json()["waiters"][0]["token"].clone(), grant(other, "15s"));
+    let place = other.get("/locks/a").json()["waiters"][0]["token"].clone();
+    let clock = grant(other, "15s");
     cluster.node(leader).process.signal("STOP");
     let has_ended = || other.get(&format!("/leases/{clock}")).status == 404;
-    eventually("more time than a command has without keep-alives", || has_ended().then_some(()).ok_or("not yet"));
+    eventually("more time than a command has without keep-alives", || has_ended().ok_or("not yet"));
     stdin.write_all(b"\n").unwrap();
     assert!(holder.wait_for_exit().success() && waiter.wait_for_exit().success());
     assert_eq!(waiter.out.event("acquired")["token"], place);
@@ -360,14 +368,17 @@ fn holder_and_waiter_outlast_a_leader_that_hangs() {
 #[tokio::test]
 async fn library_lock_is_released_on_drop_and_lost_before_its_lease_ends() {
     let (node, _dir) = one_node();
-    let (firewall, mut options) = (Firewall::open(), LockOptions::default());
+    let firewall = Firewall::open();
+    let mut options = LockOptions::default();
     let [client, cut_off] =
         [node.addr, firewall.before(node.addr)].map(|at| netbelt::client::Client::new([at.to_string()]));
-    (options.ttl, options.wait) = (Duration::from_secs(3600), Some(Duration::ZERO));
+    options.ttl = Duration::from_secs(3600);
+    options.wait = Some(Duration::ZERO);
     let first = client.lock_with("a", &options).await.unwrap().unwrap();
     assert!(client.lock_with("a", &options).await.unwrap().is_none());
     drop(first);
-    (options.ttl, options.wait) = (Duration::from_secs(5), Some(WAIT_TIMEOUT));
+    options.ttl = Duration::from_secs(5);
+    options.wait = Some(WAIT_TIMEOUT);
     let second = cut_off.lock_with("a", &options).await.unwrap().unwrap();
     firewall.close();
     tokio::select! {
@@ -410,7 +421,9 @@ fn increment(nodes: &[SocketAddr], fault: impl FnOnce() -> Option<&'static str>)
     });
     let succeeded = definite(&mut client, "POST", "/txn", &txn.to_string()).expect(200).json()["succeeded"] == true;
     assert!(!(succeeded && fault.is_some()), "a write passed the fence after {fault:?}");
-    ["CONT", "TERM"].into_iter().for_each(|name| process.signal(name));
+    for name in ["CONT", "TERM"] {
+        process.signal(name);
+    }
     process.wait_for_exit();
     succeeded
 }
@@ -419,18 +432,24 @@ fn increment(nodes: &[SocketAddr], fault: impl FnOnce() -> Option<&'static str>)
 #[ignore = "slow"]
 fn ten_contenders_lose_no_update_through_kills_pauses_and_cuts() {
     let mut cluster = Cluster::of_three_not_started().with_timeout("1s..2s");
-    (0..3).for_each(|number| cluster.restart_with(number, &["--cut"]));
+    for number in 0..3 {
+        cluster.restart_with(number, &["--cut"]);
+    }
     cluster.leader();
-    let (addrs, stops) = (cluster.addrs(), AtomicBool::new(false));
-    let (turns, acknowledged) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let addrs = cluster.addrs();
+    let stops = AtomicBool::new(false);
+    let turns = AtomicUsize::new(0);
+    let acknowledged = AtomicUsize::new(0);
     let progress = || {
         let goal = acknowledged.load(Ordering::Relaxed) + 5;
-        eventually("increments", || (acknowledged.load(Ordering::Relaxed) >= goal).then_some(()).ok_or("too few"));
+        eventually("increments", || (acknowledged.load(Ordering::Relaxed) >= goal).ok_or("too few"));
     };
     std::thread::scope(|scope| {
         for number in 0..10 {
             let nodes = [0, 1, 2].map(|offset| addrs[(number + offset) % 3]);
-            let (stops, turns, acknowledged) = (&stops, &turns, &acknowledged);
+            let stops = &stops;
+            let turns = &turns;
+            let acknowledged = &acknowledged;
             let fault = || {
                 [None, None, Some("KILL"), None, Some("STOP")].get(turns.fetch_add(1, Ordering::Relaxed)).copied()?
             };

@@ -1,10 +1,10 @@
 //! Tests how a Raft cluster is rebuilt from one surviving node after the majority is permanently lost.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io::Error;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{assert_matches, fs};
 
 use serde_json::{Value, json};
 
@@ -64,7 +64,7 @@ fn forcing_new_cluster_keeps_all_acknowledged_keys() {
     }
     let response =
         cluster.node(survivor).request("POST", "/kv?timeout=500ms", &set_body("doubtful", "nobody was told"));
-    assert!(matches!(response.status, 503 | 504), "{response:?}");
+    assert_matches!(response.status, 503 | 504, "{response:?}");
     for other in others {
         cluster.kill(other);
         fs::remove_dir_all(cluster.dir().join(Cluster::id(other))).unwrap();
@@ -165,7 +165,8 @@ fn forcing_new_cluster_keeps_all_acknowledged_keys() {
 fn forcing_new_cluster_fails_if_peer_has_newer_data() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
-    let (behind, third) = ((leader + 1) % 3, (leader + 2) % 3);
+    let behind = (leader + 1) % 3;
+    let third = (leader + 2) % 3;
     cluster.converged();
     cluster.kill(behind);
     cluster.node(leader).set("after", "it was gone");

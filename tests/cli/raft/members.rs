@@ -143,8 +143,10 @@ fn new_node_receives_snapshot_after_log_compaction() {
 fn leadership_can_be_transferred_to_another_node() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
-    let (next, third) = ((leader + 1) % 3, (leader + 2) % 3);
-    let (next_name, leader_name) = (Cluster::id(next), Cluster::id(leader));
+    let next = (leader + 1) % 3;
+    let third = (leader + 2) % 3;
+    let next_name = Cluster::id(next);
+    let leader_name = Cluster::id(leader);
     cluster.converged();
     let result = run(ctl(cluster.addr(third), &["transfer", &next_name])).expect(0);
     assert_eq!(result.stdout, format!("{next_name} leads\n"));
@@ -172,7 +174,8 @@ fn leadership_can_be_transferred_to_another_node() {
     // A removed leader leaves the cluster and reports its removal.
     cluster.restart(leader);
     cluster.converged();
-    let (removed, left) = (Cluster::id(successor), cluster.addr(leader));
+    let removed = Cluster::id(successor);
+    let left = cluster.addr(leader);
     send_json(left, "DELETE", &format!("/members/{removed}"), &Value::Null).expect(200);
     eventually("the new leader to know what is committed", || {
         match send_json(left, "DELETE", &format!("/members/{removed}"), &Value::Null) {
@@ -216,7 +219,8 @@ fn removing_member_fails_if_cluster_would_lose_majority() {
     let away = (cluster.leader() + 1) % 3;
     cluster.kill(away);
     let here: Vec<_> = (0..3).filter(|number| *number != away).collect();
-    let (one, other) = (cluster.addr(here[0]), Cluster::id(here[1]));
+    let one = cluster.addr(here[0]);
+    let other = Cluster::id(here[1]);
     eventually("the end of the connection", || {
         let members = send_json(one, "GET", "/members?consistency=stale", &Value::Null).json()["members"].clone();
         if members[away]["connected"] == false { Ok(()) } else { Err(members) }
@@ -238,7 +242,8 @@ fn peers_use_new_address_after_member_rejoins() {
     let mut cluster = Cluster::of_three();
     let victim = (cluster.leader() + 1) % 3;
     let here: Vec<_> = (0..3).filter(|number| *number != victim).map(|number| cluster.addr(number)).collect();
-    let (name, before) = (Cluster::id(victim), cluster.addr(victim).to_string());
+    let name = Cluster::id(victim);
+    let before = cluster.addr(victim).to_string();
     cluster.kill(victim);
     send_json(here[0], "DELETE", &format!("/members/{name}"), &Value::Null).expect(200);
     let new = data_dir();
@@ -260,7 +265,8 @@ fn peers_use_new_address_after_member_rejoins() {
 fn follower_logs_reason_for_rejecting_entries() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
-    let (next, away) = ((leader + 1) % 3, (leader + 2) % 3);
+    let next = (leader + 1) % 3;
+    let away = (leader + 2) % 3;
     cluster.kill(away);
     cluster.node(leader).set("a", "1");
     // Change the leader while one node is down and lacks an entry. The new leader assumes that its followers are up to date. So its first

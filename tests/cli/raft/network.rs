@@ -1,6 +1,5 @@
 //! Tests raft-node with its default timeouts on far and slow links.
 
-use netbelt_os::lock::Mutex;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
@@ -8,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+use netbelt_os::lock::Mutex;
 use serde_json::{Value, json};
 
 use crate::common::cluster::{Cluster, reserve_port, status};
@@ -47,7 +47,8 @@ impl Link {
 
     #[expect(clippy::disallowed_methods, reason = "the link takes time")]
     fn carry(self: &Arc<Self>, mut from: TcpStream, mut to: TcpStream) {
-        let (link, (on_wire, arriving)) = (Arc::clone(self), mpsc::channel::<(Instant, Vec<u8>)>());
+        let link = Arc::clone(self);
+        let (on_wire, arriving) = mpsc::channel::<(Instant, Vec<u8>)>();
         let _ = to.set_nodelay(true);
         std::thread::spawn(move || {
             let mut buffer = [0; 16 << 10];
@@ -72,12 +73,14 @@ impl Link {
     }
 
     fn break_after(&self, bytes: usize) {
-        eventually("a transfer under way", || (self.carried() > bytes).then_some(()).ok_or("too few bytes"));
+        eventually("a transfer under way", || (self.carried() > bytes).ok_or("too few bytes"));
         self.break_connections();
     }
 
     fn break_connections(&self) {
-        self.connections.lock().drain(..).for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
+        for stream in self.connections.lock().drain(..) {
+            let _ = stream.shutdown(Shutdown::Both);
+        }
     }
 }
 
@@ -101,7 +104,8 @@ fn far_members_serve_writes_and_reads_and_show_round_trips() {
     let cluster = Cluster::of_three_not_started();
     let nodes = linked(&cluster, 300, 100).map(TestNode::start);
     let leader = cluster.leader_among(&[0, 1, 2]);
-    let (follower, elected) = (&nodes[(leader + 1) % 3], term(&nodes[leader]));
+    let follower = &nodes[(leader + 1) % 3];
+    let elected = term(&nodes[leader]);
     follower.set("k", "far");
     assert_eq!(follower.value("k").as_deref(), Some("far"));
     let status = status(follower.addr).unwrap();
@@ -146,10 +150,13 @@ fn large_value_on_slow_link_causes_no_election() {
 
 #[test]
 fn snapshot_goes_on_after_broken_connection_and_shows_progress() {
-    let (dir, cluster) = (data_dir(), Cluster::of_three_not_started());
+    let dir = data_dir();
+    let cluster = Cluster::of_three_not_started();
     let leader = TestNode::alone(dir.path());
     // More than the log retains after a snapshot.
-    (0..20).for_each(|key| leader.set(&key.to_string(), &"v".repeat(250_000)));
+    for key in 0..20 {
+        leader.set(&key.to_string(), &"v".repeat(250_000));
+    }
     leader.request("POST", "/snapshot?timeout=60s", "").expect(200);
     let (link, addr) = Link::to(cluster.addr(1), 50, 40);
     let mut command = cluster.joining(1);
@@ -172,7 +179,8 @@ fn snapshot_goes_on_after_broken_connection_and_shows_progress() {
 
 #[test]
 fn joiner_accepts_a_dial_that_overtakes_the_response_to_its_request() {
-    let (dir, cluster) = (data_dir(), Cluster::of_three_not_started());
+    let dir = data_dir();
+    let cluster = Cluster::of_three_not_started();
     let leader = TestNode::alone(dir.path());
     leader.set("k", "v");
     let mut command = cluster.joining(1);
@@ -239,7 +247,7 @@ fn import_has_several_transactions_in_flight_and_survives_broken_connections() {
     let target = TestNode::alone(dirs[1].path());
     let (link, addr) = Link::to(target.addr, 50, 8);
     let mut import = Process::start(ctl(addr, &["import", &source.addr.to_string()]));
-    eventually("concurrent writes", || (link.connections.lock().len() > 20).then_some(()).ok_or("too few"));
+    eventually("concurrent writes", || (link.connections.lock().len() > 20).ok_or("too few"));
     link.break_after(300_000);
     assert!(import.wait_for_exit().success(), "{}", import.err.text());
     assert_eq!(status(target.addr).unwrap()["keys"], 2000);
@@ -247,9 +255,12 @@ fn import_has_several_transactions_in_flight_and_survives_broken_connections() {
 
 #[test]
 fn learner_that_is_removed_during_its_copy_stays_removed() {
-    let (dir, cluster) = (data_dir(), Cluster::of_three_not_started());
+    let dir = data_dir();
+    let cluster = Cluster::of_three_not_started();
     let leader = TestNode::alone(dir.path());
-    (0..20).for_each(|key| leader.set(&key.to_string(), &"v".repeat(250_000)));
+    for key in 0..20 {
+        leader.set(&key.to_string(), &"v".repeat(250_000));
+    }
     leader.request("POST", "/snapshot?timeout=60s", "").expect(200);
     let (link, addr) = Link::to(cluster.addr(1), 0, 1);
     let mut command = cluster.joining(1);
@@ -258,7 +269,7 @@ fn learner_that_is_removed_during_its_copy_stays_removed() {
     let wait_for = |role: &str| {
         eventually(role, || {
             let status = status(joiner.addr).map_err(|error| error.to_string())?;
-            (status["nonVoter"] == role).then_some(()).ok_or(status.to_string())
+            (status["nonVoter"] == role).ok_or(status.to_string())
         });
     };
     wait_for("learner");

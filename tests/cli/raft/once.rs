@@ -146,7 +146,7 @@ fn paused_runner_fails_only_if_its_guard_has_ended_a_child() {
         let mut runner = Process::start(once(&node, dir.path(), "--window 1h --ttl 5s", &job));
         pids(&dir.path().join("job"), 1);
         runner.signal("STOP");
-        eventually("the pause", || (process_state(runner.pid()) == Some('T')).then_some(()).ok_or("it runs"));
+        eventually("the pause", || (process_state(runner.pid()) == Some('T')).ok_or("it runs"));
         fs::write(dir.path().join("go"), "").unwrap();
         wait_for_free_lock(&node);
         runner.signal("CONT");
@@ -159,7 +159,7 @@ fn paused_runner_fails_only_if_its_guard_has_ended_a_child() {
 }
 
 fn wait_for_free_lock(node: &TestNode) {
-    eventually("a free lock", || node.get("/locks/once%2Fjob").json()["holder"].is_null().then_some(()).ok_or("held"));
+    eventually("a free lock", || node.get("/locks/once%2Fjob").json()["holder"].is_null().ok_or("held"));
 }
 
 /// Starts a runner, closes the `firewall` before it, and lets its job finish.

@@ -1,6 +1,5 @@
 //! Tests that web pages cannot access a node through a browser, and that curl and HTTP libraries are not affected.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -8,6 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
+use netbelt_os::lock::Mutex;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

@@ -18,7 +18,9 @@ const KEY: &str = r#"{"key":"aw=="}"#;
 /// Starts a cluster that has the key `k`. Returns it with the numbers of its leader and of a follower.
 fn cluster_with_key() -> (Cluster, usize, usize) {
     let mut cluster = Cluster::of_three_not_started();
-    (0..3).for_each(|number| cluster.restart_with(number, &["--cut"]));
+    for number in 0..3 {
+        cluster.restart_with(number, &["--cut"]);
+    }
     cluster.node(cluster.leader()).set("k", "old");
     cluster.converged();
     let leader = cluster.leader();
@@ -107,7 +109,8 @@ fn node_that_is_cut_off_fails_requests_early_unless_they_ask_to_wait() {
     assert_eq!(node.request("DELETE", "/kv/k", "").expect(503).error(), "no leader");
     node.get("/kv/k?consistency=stale").expect(200);
     node.request("POST", "/v3/kv/range", r#"{"key":"aw==","serializable":true}"#).expect(200);
-    let (mut command, asked) = (raft_ctl(), Instant::now());
+    let mut command = raft_ctl();
+    let asked = Instant::now();
     command.args(["--nodes", &format!("{},{}", node.addr, cluster.addr(leader)), "--timeout", "60s", "get", "k"]);
     assert_eq!(run(command).expect(0).stdout.trim(), "old");
     assert!(asked.elapsed() < Duration::from_secs(30), "it has spent half of its time at the first node");
@@ -129,7 +132,8 @@ fn node_that_loses_its_first_leader_at_once_fails_requests_early() {
     eventually("a leader", || node.get("/status").json()["leaderId"].as_str().map(drop).ok_or("none"));
     cut_off(node, true);
     eventually("an early rejection", || {
-        let (mut connection, asked) = (Http::connect(node.addr).unwrap(), Instant::now());
+        let mut connection = Http::connect(node.addr).unwrap();
+        let asked = Instant::now();
         let status =
             connection.request("GET", "/kv/k?timeout=3s", &["netbelt-has-other-nodes: 1"], b"").unwrap().status;
         let took = asked.elapsed();
@@ -153,7 +157,7 @@ fn watch_that_requires_a_leader_opens_during_an_election() {
     cluster.kill((leader + 2) % 3);
     cluster.kill(leader);
     let node = cluster.node(survivor);
-    eventually("no leader", || node.get("/status").json()["leaderId"].is_null().then_some(()).ok_or("a leader"));
+    eventually("no leader", || node.get("/status").json()["leaderId"].is_null().ok_or("a leader"));
     open_stream(node, "/v3/watch", HAS_LEADER, r#"{"create_request":{"key":"aw==","start_revision":"1"}}"#);
 }
 

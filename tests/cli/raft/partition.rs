@@ -1,10 +1,11 @@
 //! Tests Raft nodes that are partitioned from the other nodes.
 
-use netbelt_os::lock::{Condvar, Mutex};
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 
+use netbelt_os::lock::{Condvar, Mutex};
 use tempfile::TempDir;
 
 use crate::common::cluster::{reserve_port, status};
@@ -30,8 +31,10 @@ impl Cable {
         std::thread::spawn(move || {
             for near in listener.incoming().map_while(Result::ok) {
                 let Ok(far) = TcpStream::connect(to) else { continue };
-                let (near_again, far_again) = (near.try_clone().unwrap(), far.try_clone().unwrap());
-                let (there, back) = (cable.clone(), cable.clone());
+                let near_again = near.try_clone().unwrap();
+                let far_again = far.try_clone().unwrap();
+                let there = cable.clone();
+                let back = cable.clone();
                 std::thread::spawn(move || there.pump(near, far));
                 std::thread::spawn(move || back.pump(far_again, near_again));
             }
@@ -120,7 +123,7 @@ fn partitioned_leader_never_returns_stale_value() {
         n1.get("/kv/k?timeout=100ms").expect_timeout(503, "no majority answered in time");
         n1.get("/kv?timeout=100ms").expect_timeout(503, "no majority answered in time");
         let response = n1.request("POST", "/kv?timeout=100ms", &set_body("k", "lost"));
-        assert!(matches!(response.status, 503 | 504), "{response:?}");
+        assert_matches!(response.status, 503 | 504, "{response:?}");
     }
     assert_eq!(value_in(&n1.get("/kv/k?consistency=stale")).as_deref(), Some("old"), "stale is what it says");
     assert_eq!(successor.value("k").as_deref(), Some("new"));
@@ -136,7 +139,8 @@ fn partitioned_leader_never_returns_stale_value() {
 /// Such a follower receives heartbeats, but can neither forward a write nor confirm a read.
 #[test]
 fn follower_that_cannot_connect_to_its_leader_is_unhealthy() {
-    let (mut cluster, firewall) = (CabledCluster::new(), Firewall::open());
+    let mut cluster = CabledCluster::new();
+    let firewall = Firewall::open();
     cluster.routes[2] = cluster.addrs.map(|addr| firewall.before(addr));
     let voters = [(0, "2s..3s"), (1, "10m..11m")].map(|(number, timeout)| cluster.start(number, timeout));
     // A short election timeout makes n3 end its watches soon. It gets one only when n1 leads.
@@ -165,7 +169,8 @@ fn follower_that_cannot_connect_to_its_leader_is_unhealthy() {
 
 #[test]
 fn write_that_is_forwarded_while_the_link_is_down_is_applied_once() {
-    let (mut cluster, firewall) = (CabledCluster::new(), Firewall::open());
+    let mut cluster = CabledCluster::new();
+    let firewall = Firewall::open();
     cluster.routes[2] = cluster.addrs.map(|addr| firewall.before(addr));
     let [leader, _other, follower] =
         [(0, "2s..3s"), (1, "10m..11m"), (2, "10m..11m")].map(|(number, timeout)| cluster.start(number, timeout));

@@ -43,7 +43,7 @@ fn node_without_majority_passes_only_local_checks() {
     let failed = metric(node, "etcd_server_proposals_failed_total");
     assert_ne!(node.request("DELETE", "/kv/a?timeout=50ms", "").status, 200);
     assert_eq!(metric(node, "etcd_server_proposals_failed_total"), failed + 1.0);
-    eventually("no leader", || (metric(node, "etcd_server_has_leader") == 0.0).then_some(()).ok_or("a leader"));
+    eventually("no leader", || (metric(node, "etcd_server_has_leader") == 0.0).ok_or("a leader"));
 
     assert_eq!(node.get("/health?serializable=false").expect(503).json()["reason"], "RAFT NO LEADER");
     assert_eq!(node.get("/health?exclude=NOSPACE&serializable=true").expect(200).json()["health"], "true");
@@ -66,7 +66,7 @@ fn node_without_its_log_fails_local_checks() {
     let dir = data_dir();
     let node = TestNode::alone(dir.path());
     std::fs::rename(dir.path().join("n1"), dir.path().join("moved")).unwrap();
-    eventually("a halt", || (node.get("/health?serializable=true").status == 503).then_some(()).ok_or("healthy"));
+    eventually("a halt", || (node.get("/health?serializable=true").status == 503).ok_or("healthy"));
     node.get("/readyz/data_corruption").expect(503);
     node.get("/readyz/serializable_read").expect(503);
     assert_eq!(metric(&node, "etcd_server_is_leader"), 0.0);
@@ -111,7 +111,8 @@ fn client_traffic_is_the_size_of_the_bodies() {
     let node = TestNode::alone(dir.path());
     node.set("own", "not a call of etcd's API");
     let large = format!(r#"{{"key":"YQ==","value":"{}"}}"#, "AAAA".repeat(50_000));
-    let (mut received, mut sent) = (0, 0);
+    let mut received = 0;
+    let mut sent = 0;
     // A small response, one in pieces, and a stream.
     for (path, body) in
         [("kv/put", &*large), ("kv/range", r#"{"key":"YQ=="}"#), ("lease/keepalive", r#"{"ID":1}{"ID":2}"#)]

@@ -55,7 +55,9 @@ fn leader_whose_disk_slows_down_step_by_step_gives_way() {
         let Some(_slow) = FaultInjector::attach(&nodes[first], &format!("fdatasync:delay_enter={millis}ms")) else {
             return;
         };
-        (0..3).for_each(|_| nodes[(first + 1) % 3].set("k", "v"));
+        for _ in 0..3 {
+            nodes[(first + 1) % 3].set("k", "v");
+        }
     }
     nodes[first].process.err.line_with("because its disk is too slow");
     assert_ne!(cluster.leader_among(&[0, 1, 2]), first);
@@ -70,7 +72,9 @@ fn equally_slow_disks_change_neither_the_leader_nor_its_readiness() {
     for millis in [600, 1300] {
         let slow = nodes.iter().map(|node| FaultInjector::attach(node, &format!("fdatasync:delay_enter={millis}ms")));
         let Some(_slow) = slow.collect::<Option<Vec<_>>>() else { return };
-        (0..2).for_each(|_| leader.set("k", "v"));
+        for _ in 0..2 {
+            leader.set("k", "v");
+        }
         std::thread::scope(|scope| {
             scope.spawn(|| leader.set("k", "v"));
             throughout(Duration::from_millis(3 * millis), || drop(leader.get("/readyz").expect(200)));

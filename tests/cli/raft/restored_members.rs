@@ -13,7 +13,8 @@ use crate::common::{TestNode, data_dir, eventually, raft_ctl, raft_node, run};
 
 /// Returns the backup of another cluster, in which the key `saved` has `value`.
 fn backup(cluster: &Cluster, value: &str) -> PathBuf {
-    let (dir, file) = (data_dir(), cluster.dir().join(value));
+    let dir = data_dir();
+    let file = cluster.dir().join(value);
     let node = TestNode::alone(dir.path());
     node.set("saved", value);
     let mut command = raft_ctl();
@@ -41,7 +42,9 @@ fn restore(cluster: &mut Cluster, number: usize, file: &Path) {
 #[track_caller]
 fn assert_one_cluster(cluster: &Cluster) -> (String, u64) {
     cluster.leader();
-    (0..3).for_each(|number| cluster.node(number).set(&Cluster::id(number), "x"));
+    for number in 0..3 {
+        cluster.node(number).set(&Cluster::id(number), "x");
+    }
     let data = cluster.converged();
     assert_eq!((data.len(), data["saved"].0.as_str()), (4, "old"));
     let ids = [0, 1, 2].map(|number| status(cluster.addr(number)).unwrap()["clusterId"].to_string());
@@ -73,7 +76,9 @@ fn same_backup_on_each_member_becomes_one_new_cluster_each_time() {
         assert_one_cluster(&cluster)
     });
     assert!(first.0 != second.0 && first.1 + 3 < second.1, "{first:?}, then {second:?}");
-    (0..3).for_each(|number| cluster.kill(number));
+    for number in 0..3 {
+        cluster.kill(number);
+    }
     assert_eq!(assert_one_cluster(&cluster.started()), second);
 }
 
@@ -83,7 +88,9 @@ fn other_backup_or_empty_founder_is_rejected_until_it_is_replaced() {
     let [file, other] = ["old", "other"].map(|value| backup(&cluster, value));
     restore(&mut cluster, 0, &file);
     restore(&mut cluster, 1, &other);
-    (0..3).for_each(|number| cluster.restart(number));
+    for number in 0..3 {
+        cluster.restart(number);
+    }
     wait_for_health(&cluster, 0, &["different backups", "n3 is empty"]);
     assert_no_leader(&cluster, &[0, 1, 2]);
     cluster.addrs().into_iter().for_each(assert_serves_nothing);
@@ -97,10 +104,13 @@ fn other_backup_or_empty_founder_is_rejected_until_it_is_replaced() {
 #[test]
 fn empty_members_join_a_restored_one_that_names_them() {
     let mut cluster = Cluster::of_three_not_started();
-    let (file, first) = (backup(&cluster, "old"), cluster.addr(0).to_string());
+    let file = backup(&cluster, "old");
+    let first = cluster.addr(0).to_string();
     restore(&mut cluster, 0, &file);
     cluster.restart(0);
-    (1..3).for_each(|number| cluster.restart_with(number, &["--join", &first]));
+    for number in 1..3 {
+        cluster.restart_with(number, &["--join", &first]);
+    }
     assert_one_cluster(&cluster);
     cluster.kill(0);
     cluster.node(cluster.leader()).set("without", "n1");
@@ -189,7 +199,8 @@ fn restored_node_keeps_the_members_of_its_first_start() {
 fn empty_member_without_peers_never_leads_beside_running_ones() {
     let mut cluster = Cluster::of_three();
     cluster.kill(0);
-    let (listen, started) = (format!("0.0.0.0:{}", cluster.addr(0).port()), Instant::now());
+    let listen = format!("0.0.0.0:{}", cluster.addr(0).port());
+    let started = Instant::now();
     let mut command = cluster.command_without_peers(0, &listen, &cluster.dir().join("empty"));
     command.arg("--insecure");
     let _alone = TestNode::start(command);
@@ -223,7 +234,9 @@ fn member_without_peers_serves_no_new_directory_while_the_others_know_it() {
             let file = backup(&cluster, "old");
             restore(&mut cluster, 0, &file);
         } else {
-            (1..3).for_each(|number| cluster.kill(number));
+            for number in 1..3 {
+                cluster.kill(number);
+            }
         }
         let alone = TestNode::start(cluster.joining(0));
         if !is_restored {
@@ -231,9 +244,7 @@ fn member_without_peers_serves_no_new_directory_while_the_others_know_it() {
             cluster.restart(1);
         }
         wait_for_health(&cluster, 0, &["knows it by another data directory", "Keep the data directory"]);
-        eventually("a refusal", || {
-            (alone.get("/kv/saved?consistency=stale").status == 503).then_some(()).ok_or("none")
-        });
+        eventually("a refusal", || (alone.get("/kv/saved?consistency=stale").status == 503).ok_or("none"));
         assert_serves_nothing(alone.addr);
         cluster.node(1).process.err.line_with("n1 serves no clients");
         assert!(!(alone.process.err.text() + &cluster.node(1).process.err.text()).contains("empty --data-dir"));
@@ -244,12 +255,16 @@ fn member_without_peers_serves_no_new_directory_while_the_others_know_it() {
 #[ignore = "slow"]
 fn emptied_member_that_has_led_alone_serves_nothing_after_its_removal() {
     let mut cluster = Cluster::of_three();
-    (0..3).for_each(|number| cluster.kill(number));
+    for number in 0..3 {
+        cluster.kill(number);
+    }
     fs::remove_dir_all(cluster.dir().join("n1")).unwrap();
     let alone = TestNode::start(cluster.joining(0));
     alone.wait_healthy();
-    (1..3).for_each(|number| cluster.restart(number));
-    eventually("a refusal", || (alone.get("/members").status == 503).then_some(()).ok_or("none"));
+    for number in 1..3 {
+        cluster.restart(number);
+    }
+    eventually("a refusal", || (alone.get("/members").status == 503).ok_or("none"));
     cluster.node(cluster.leader_among(&[1, 2])).request("DELETE", "/members/n1", "").expect(200);
     crate::common::throughout(std::time::Duration::from_secs(10), || assert_serves_nothing(alone.addr));
 }

@@ -39,7 +39,9 @@ impl Three {
     fn founded() -> (Self, String) {
         let mut three = Self::new();
         let peers = three.peers();
-        (0..3).for_each(|number| three.start(number, &peers));
+        for number in 0..3 {
+            three.start(number, &peers);
+        }
         three.write_everywhere();
         (three, peers)
     }
@@ -51,8 +53,12 @@ impl Three {
     fn grown_with(more: &str) -> Self {
         let mut three = Self::new();
         three.start(0, more);
-        (1..3).for_each(|number| three.start(number, &format!("{more} --join {}", three.addrs[0])));
-        (0..3).for_each(|number| three.wait_for_members(number));
+        for number in 1..3 {
+            three.start(number, &format!("{more} --join {}", three.addrs[0]));
+        }
+        for number in 0..3 {
+            three.wait_for_members(number);
+        }
         three
     }
 
@@ -87,7 +93,9 @@ impl Three {
     }
 
     fn write_everywhere(&self) {
-        self.nodes.iter().flatten().for_each(|node| succeed(node, "POST", "/kv", &http::set_body("k", "v")));
+        for node in self.nodes.iter().flatten() {
+            succeed(node, "POST", "/kv", &http::set_body("k", "v"));
+        }
     }
 
     /// Waits until the node is connected to the other voters at their current addresses.
@@ -96,17 +104,18 @@ impl Three {
             let rows = self.node(number).get("/status").json()["members"].as_array().unwrap().clone();
             let is_ready = |row: &&Value| row["voter"] == true && row["connected"] != false;
             let addrs = rows.iter().filter(is_ready).map(|row| row["addr"].clone());
-            addrs.eq(self.addrs.map(|addr| json!(addr))).then_some(()).ok_or(json!(rows))
+            addrs.eq(self.addrs.map(|addr| json!(addr))).ok_or(json!(rows))
         });
     }
 
     /// Waits until the node's log names the current address of the member `of`.
     fn wait_for_log(&self, number: usize, of: usize) {
-        let (log, addr) = (self.dir.path().join(format!("n{number}.raft/log")), self.addrs[of].to_string());
+        let log = self.dir.path().join(format!("n{number}.raft/log"));
+        let addr = self.addrs[of].to_string();
         eventually("the address in the log", || {
             let mut grep = Command::new("grep");
             grep.args(["-rqF", &addr]).arg(&log);
-            (run(grep).code == Some(0)).then_some(()).ok_or(&addr)
+            (run(grep).code == Some(0)).ok_or(&addr)
         });
     }
 
@@ -123,14 +132,14 @@ impl Three {
 fn succeed(node: &TestNode, method: &str, path: &str, body: &str) {
     eventually(path, || {
         let response = node.request(method, &format!("{path}?timeout=1s"), body);
-        (response.status == 200).then_some(()).ok_or(response.text())
+        (response.status == 200).ok_or(response.text())
     });
 }
 
 fn wait_for_refusal(node: &TestNode, text: &str) {
     eventually(text, || {
         let health = node.get("/health").text();
-        health.contains(text).then_some(()).ok_or(health)
+        health.contains(text).ok_or(health)
     });
 }
 
@@ -139,11 +148,19 @@ fn joined_members_move_one_by_one_and_the_log_follows() {
     let mut three = Three::grown();
     for number in [2, 1, 0] {
         three.move_node(number, "");
-        (0..3).for_each(|number| three.wait_for_members(number));
+        for number in 0..3 {
+            three.wait_for_members(number);
+        }
     }
-    (0..9).for_each(|pair| three.wait_for_log(pair / 3, pair % 3));
-    (0..3).for_each(|number| three.forget_addrs(number));
-    (0..3).for_each(|number| three.start(number, ""));
+    for pair in 0..9 {
+        three.wait_for_log(pair / 3, pair % 3);
+    }
+    for number in 0..3 {
+        three.forget_addrs(number);
+    }
+    for number in 0..3 {
+        three.start(number, "");
+    }
     three.write_everywhere();
 }
 
@@ -151,31 +168,39 @@ fn joined_members_move_one_by_one_and_the_log_follows() {
 fn stale_options_hide_neither_a_moved_nor_a_replaced_member() {
     let (mut three, stale) = Three::founded();
     three.move_node(1, &stale);
-    (0..3).for_each(|number| three.wait_for_members(number));
+    for number in 0..3 {
+        three.wait_for_members(number);
+    }
     three.nodes[2] = None;
     succeed(three.node(0), "DELETE", "/members/n2", "");
     fs::remove_dir_all(three.dir.path().join("n2.raft")).unwrap();
     three.move_node(2, &format!("--join {}", three.addrs[0]));
-    (0..3).for_each(|number| three.wait_for_members(number));
+    for number in 0..3 {
+        three.wait_for_members(number);
+    }
     for more in [stale.clone(), format!("{stale} --moved")] {
         three.nodes = [None, None, None];
-        (0..3).for_each(|number| three.start(number, &more));
-        (0..3).for_each(|number| three.wait_for_members(number));
+        for number in 0..3 {
+            three.start(number, &more);
+        }
+        for number in 0..3 {
+            three.wait_for_members(number);
+        }
         three.write_everywhere();
     }
 }
 
 #[test]
 fn tunnel_is_not_bypassed_and_a_working_option_wins() {
-    let (mut three, firewall) = (Three::grown(), Firewall::open());
+    let mut three = Three::grown();
+    let firewall = Firewall::open();
     let tunnel = firewall.before(three.addrs[1]);
     let option = format!("--peer n1={tunnel}");
     let link = |three: &Three| {
         let row = three.node(0).get("/status").json()["members"][1].clone();
         (row["connected"] == true).then(|| row["addr"].as_str().unwrap().parse::<SocketAddr>().unwrap())
     };
-    let wait_for_link =
-        |three: &Three, addr| eventually("the link", || (link(three) == addr).then_some(()).ok_or("other"));
+    let wait_for_link = |three: &Three, addr| eventually("the link", || (link(three) == addr).ok_or("other"));
     firewall.close();
     three.start(0, &option);
     wait_for_link(&three, Some(three.addrs[1]));
@@ -197,12 +222,16 @@ fn copy_displaces_no_running_member_and_stays_rejected() {
     three.write_everywhere();
 
     three.nodes = [None, None, None];
-    (0..2).for_each(|number| three.start(number, &peers));
+    for number in 0..2 {
+        three.start(number, &peers);
+    }
     for number in [0, 1] {
         three.node(number).process.err.line_with("refused n2: n2 runs on another copy");
     }
     wait_for_refusal(clone.node(2), "another copy");
-    (0..2).for_each(|number| succeed(three.node(number), "POST", "/members/n2/vouch", ""));
+    for number in 0..2 {
+        succeed(three.node(number), "POST", "/members/n2/vouch", "");
+    }
     clone.write_everywhere();
 }
 
@@ -211,7 +240,9 @@ fn restarted_node_asks_for_the_member_before_it_accepts_a_copy_at_a_stale_addres
     let (mut three, stale) = Three::founded();
     let old = three.addrs[2];
     three.move_node(2, &stale);
-    (0..3).for_each(|number| three.wait_for_members(number));
+    for number in 0..3 {
+        three.wait_for_members(number);
+    }
     let mut clone = three.copied();
     three.nodes = [None, None, None];
     three.start(2, &stale);
@@ -253,12 +284,16 @@ fn clone_and_its_new_member_never_dial_the_original() {
     let mut clone = three.copied();
     for more in [format!("--moved {}", clone.peers()), String::new()] {
         clone.nodes = [None, None, None];
-        (0..2).for_each(|number| clone.start(number, &more));
+        for number in 0..2 {
+            clone.start(number, &more);
+        }
         clone.write_everywhere();
     }
     let line = format!("--id n3 --listen {} --join {}", reserved(), clone.addrs[0]);
     succeed(&TestNode::start(tool("raft-node", clone.dir.path(), &line)), "POST", "/kv", &http::set_body("k", "v"));
-    originals.iter().for_each(|original| original.set_nonblocking(true).unwrap());
+    for original in &originals {
+        original.set_nonblocking(true).unwrap();
+    }
     throughout(SEARCH, || assert!(originals.iter().all(|original| original.accept().is_err())));
 }
 
@@ -267,7 +302,9 @@ fn forced_cluster_finds_the_majority_behind_a_stale_option() {
     let (mut three, stale) = Three::founded();
     for number in [1, 2] {
         three.move_node(number, &stale);
-        (0..3).for_each(|number| three.wait_for_members(number));
+        for number in 0..3 {
+            three.wait_for_members(number);
+        }
     }
     three.nodes[0] = None;
     three.write_everywhere();
@@ -312,8 +349,12 @@ fn forward_many(addr: SocketAddr) {
     let request = http::request("POST", "/kv?timeout=60s", &[], http::set_body("k", "v").as_bytes());
     let mut connections: Vec<_> = (0..101).map(|_| Http::connect(addr).unwrap()).collect();
     for _ in 0..100 {
-        connections.iter_mut().for_each(|connection| connection.send(&request).unwrap());
-        connections.iter_mut().for_each(|connection| drop(connection.read_response(false).unwrap().expect(200)));
+        for connection in &mut connections {
+            connection.send(&request).unwrap();
+        }
+        for connection in &mut connections {
+            connection.read_response(false).unwrap().expect(200);
+        }
     }
 }
 
@@ -335,7 +376,7 @@ fn follower_forwards_writes_after_a_restart_or_a_replacement_with_an_earlier_clo
     early.send(http::request("POST", "/kv?timeout=30s", &[], http::set_body("k", "early").as_bytes())).unwrap();
     eventually("the request", || {
         let metrics = three.node(1).get("/metrics").text();
-        metrics.contains("requests_in_hand 1\n").then_some(()).ok_or(metrics)
+        metrics.contains("requests_in_hand 1\n").ok_or(metrics)
     });
     three.node(0).process.signal("CONT");
     early.read_response(false).unwrap().expect(200);

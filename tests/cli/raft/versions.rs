@@ -40,7 +40,8 @@ fn back_up(node: &TestNode, dir: &Path) -> String {
 fn restored_cluster_repeats_no_version_of_earlier_clusters() {
     let (first, dir) = alone();
     let mut file = back_up(&first, dir.path());
-    let (mut latest, mut dirs) = (write(&first), Vec::new());
+    let mut latest = write(&first);
+    let mut dirs = Vec::new();
     // The first backup is restored twice, and so is the backup of a restored cluster.
     for round in 0..4 {
         let (node, dir) = alone();
@@ -73,7 +74,8 @@ fn skip_stays_long_if_no_status_arrives() {
     let (node, _dir) = alone();
     node.request("POST", "/version", r#"{"min":1760000000000000}"#).expect(200);
     let latest = write(&node);
-    let (proxy, target) = (TcpListener::bind("127.0.0.1:0").unwrap(), node.addr);
+    let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
+    let target = node.addr;
     let mut command = raft_ctl();
     command.args(["--nodes", &proxy.local_addr().unwrap().to_string(), "--timeout=60s", "skip-versions"]);
     thread::spawn(move || {
@@ -123,7 +125,9 @@ fn clusters_forced_from_two_survivors_share_no_version() {
     let mut cluster = Cluster::of_three();
     write(cluster.node(0));
     cluster.converged();
-    (0..3).for_each(|number| cluster.kill(number));
+    for number in 0..3 {
+        cluster.kill(number);
+    }
     let [first, second] = [0, 1].map(|number| {
         let mut force = cluster.command(number);
         force.arg("--force-new-cluster");
@@ -153,7 +157,8 @@ fn restored_replicas_repeat_no_etag_of_earlier_clusters() {
 
 #[test]
 fn replica_restore_ignores_rolled_back_skip() {
-    let (replicas, dir) = (Replicas::of_three(&[]), data_dir());
+    let replicas = Replicas::of_three(&[]);
+    let dir = data_dir();
     let file = dir.path().join("1-1.jsonl");
     fs::write(&file, r#"{"term":1,"offset":2,"key":"","deleted":true}"#).unwrap();
     let mut restore = replica_node();

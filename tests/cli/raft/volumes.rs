@@ -19,8 +19,11 @@ fn restored_cluster() -> Cluster {
     let mut cluster = Cluster::of_three_not_started().with_timeout("2s..3s").started();
     let copy_of = |cluster: &Cluster, number| cluster.dir().join(format!("copy{number}"));
     for number in 0..3 {
-        let (node, id) = (cluster.node(number), Cluster::id(number));
-        (0..8).for_each(|filler| node.set(&format!("{id}/{filler}"), ""));
+        let node = cluster.node(number);
+        let id = Cluster::id(number);
+        for filler in 0..8 {
+            node.set(&format!("{id}/{filler}"), "");
+        }
         node.set("colour", &id);
         node.set("next", ""); // stores the commit index with it
         node.process.signal("STOP");
@@ -49,7 +52,9 @@ fn rejoin(cluster: &mut Cluster, number: usize, through: usize) -> TestNode {
 #[test]
 fn newest_copy_that_starts_last_serves_nothing_and_can_be_saved_and_replaced() {
     let mut cluster = restored_cluster();
-    (0..2).for_each(|number| cluster.restart_with(number, &["--moved"]));
+    for number in 0..2 {
+        cluster.restart_with(number, &["--moved"]);
+    }
     cluster.node(0).set("colour", "new");
     for _restart_by_a_probe in 0..2 {
         cluster.kill(2);
@@ -91,8 +96,12 @@ fn term_comes_from_the_clock_only_after_a_restart_of_all_members() {
     let seconds_since_2026 = || UNIX_EPOCH.elapsed().unwrap().as_secs().saturating_sub(1_767_225_600);
     assert!(term(&cluster) < 1000);
     let before = seconds_since_2026();
-    (0..3).for_each(|number| cluster.kill(number));
-    (0..3).for_each(|number| cluster.restart(number));
+    for number in 0..3 {
+        cluster.kill(number);
+    }
+    for number in 0..3 {
+        cluster.restart(number);
+    }
     assert!((before..seconds_since_2026() + 1000).contains(&term(&cluster)));
 }
 
@@ -100,8 +109,12 @@ fn term_comes_from_the_clock_only_after_a_restart_of_all_members() {
 #[expect(clippy::disallowed_methods, reason = "the wait is what the test is about")]
 fn restarted_member_holds_stale_reads_for_the_first_contact() {
     let mut cluster = Cluster::of_three();
-    ["first", "next"].into_iter().for_each(|key| cluster.node(0).set(key, "1"));
-    (0..3).for_each(|number| cluster.kill(number));
+    for key in ["first", "next"] {
+        cluster.node(0).set(key, "1");
+    }
+    for number in 0..3 {
+        cluster.kill(number);
+    }
     let started = Instant::now();
     cluster.restart(0);
     assert_eq!(cluster.node(0).get("/kv/first?consistency=stale").status, 200);
@@ -116,7 +129,9 @@ fn runbook_for_volume_snapshots_keeps_the_newest_writes() {
         run(tool("raft-node", cluster.dir(), &line)).expect(0).json()["version"].as_u64()
     };
     assert_eq!((0..3).max_by_key(version), Some(2));
-    [0, 2].into_iter().for_each(|number| cluster.restart_with(number, &["--moved"]));
+    for number in [0, 2] {
+        cluster.restart_with(number, &["--moved"]);
+    }
     ctl(&cluster, 2, "skip-versions").expect(0);
     cluster.restart_with(1, &["--moved"]);
     assert_eq!(cluster.converged()["colour"].0, "n3");

@@ -1,7 +1,7 @@
 //! Tests of `GET /watch` and `raft-ctl watch`.
 
+use std::assert_matches;
 use std::io::{self, ErrorKind, Read};
-
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -109,7 +109,9 @@ fn invalid_watch_request_is_rejected() {
 fn watch_request_fails_if_changes_are_no_longer_stored() {
     let (node, _dir) = with_short_history();
     let value = "v".repeat(1 << 20);
-    (0..BEYOND_HISTORY).for_each(|_| node.set("k", &value));
+    for _ in 0..BEYOND_HISTORY {
+        node.set("k", &value);
+    }
     let mut stream = Stream::open(&node, "/watch?after=0", "");
     assert_eq!(stream.next(), ["id: 0"]);
     let gone_event = stream.next();
@@ -158,7 +160,8 @@ fn slow_watcher_can_resume_from_oldest_stored_version() {
     assert_eq!((slow.next(), fast.next()), (vec!["id: 0".to_owned()], vec!["id: 0".to_owned()]));
     slow.0.shrink_receive_buffer();
     // Write enough to fill the slow watcher's buffer, and then enough to exceed the node's change history.
-    let (small, large) = ("v".repeat(15 << 10), "v".repeat(1 << 20));
+    let small = "v".repeat(15 << 10);
+    let large = "v".repeat(1 << 20);
 
     for version in 1..=LATEST {
         if version > 60 && version % 2 == 0 {
@@ -206,9 +209,11 @@ fn watcher_is_disconnected_if_it_stops_reading() {
     assert_eq!(slow.next(), ["id: 0"]);
     slow.0.shrink_receive_buffer();
     let value = "v".repeat(1 << 20);
-    (0..BEYOND_HISTORY).for_each(|_| node.set("k", &value));
+    for _ in 0..BEYOND_HISTORY {
+        node.set("k", &value);
+    }
     let error = slow.try_next().expect_err("the first event is larger than what is kept for it, and gone by now");
-    assert!(matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::UnexpectedEof), "{error}");
+    assert_matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::UnexpectedEof, "{error}");
     let mut again = Stream::open(&node, "/watch", "Last-Event-ID: 0\r\n");
     assert_eq!((again.next(), again.next()[0].clone()), (vec!["id: 0".to_owned()], "event: gone".to_owned()));
     run(ctl(&node, &["watch", "--after", "0"])).expect(1).expect_stderr(&["are not stored", "list"]);
@@ -262,7 +267,8 @@ fn writes_stay_cheap_with_1000_watchers() {
     let (node, _dir) = alone();
     let cost = |watchers: usize, prefix: fn(usize) -> String| {
         let streams = (0..watchers).map(|number| Stream::open(&node, &format!("/watch?prefix={}", prefix(number)), ""));
-        let (streams, stop) = (streams.collect::<Vec<_>>(), AtomicBool::new(false));
+        let streams = streams.collect::<Vec<_>>();
+        let stop = AtomicBool::new(false);
         let before = processor_time(&node);
         let result = std::thread::scope(|scope| {
             scope.spawn(|| read_all(&streams, &stop));
@@ -392,7 +398,9 @@ fn leader_without_majority_ends_watches_until_it_has_one() {
     let leader = cluster.leader();
     let mut stream = Stream::open(cluster.node(leader), "/watch", "");
     assert_eq!(stream.next(), ["id: 0"]);
-    [1, 2].into_iter().for_each(|other| cluster.kill((leader + other) % 3));
+    for other in [1, 2] {
+        cluster.kill((leader + other) % 3);
+    }
     assert_eq!(stream.next()[..2], ["id: 0", "event: unavailable"]);
     assert_eq!(stream.0.until_closed().unwrap(), b"");
     assert!(cluster.node(leader).get("/watch?after=0").expect(503).error().contains("no leader"));
@@ -417,7 +425,8 @@ fn election_does_not_end_watches() {
 fn raft_ctl_watch_leaves_removed_node_without_gap() {
     let cluster = Cluster::of_three();
     let number = cluster.leader();
-    let (leader, removed) = (cluster.node(number), cluster.node((number + 1) % 3));
+    let leader = cluster.node(number);
+    let removed = cluster.node((number + 1) % 3);
     let nodes = format!("{},{}", removed.addr, leader.addr);
     let mut watch = Process::start(ctl(leader, &["--nodes", &nodes, "watch", "--after", "0", "-n", "3"]));
     leader.set("a", "1");

@@ -118,7 +118,8 @@ impl Cache {
     /// `before` is the revision of the previous response.
     fn apply(&mut self, event: &Value, before: u64) {
         let kv = &event["kv"];
-        let (revision, old) = (number(&kv["mod_revision"]), self.items.remove(&kv["key"].to_string()));
+        let revision = number(&kv["mod_revision"]);
+        let old = self.items.remove(&kv["key"].to_string());
         assert!(revision > before && revision >= self.revision, "{event} is out of order");
         assert_eq!(event.get("prev_kv"), old.as_ref());
         self.revision = revision;
@@ -193,9 +194,11 @@ impl World {
 
 fn check(steps: Vec<(Step, bool)>) {
     let dir = data_dir();
-    let (node, source) = (TestNode::alone(dir.path()), TestNode::alone(&dir.path().join("source")));
+    let node = TestNode::alone(dir.path());
+    let source = TestNode::alone(&dir.path().join("source"));
     let mut world = World { node, source, dir, latest_revision: 0 };
-    let (mut cache, mut may_list) = (Cache::list(world.node.addr), false);
+    let mut cache = Cache::list(world.node.addr);
+    let mut may_list = false;
     let start = [(Step::Put(0), true), (Step::BackUp, false)];
     for (step, catches_up) in start.into_iter().chain(steps).chain([(Step::PutUnwatched, true)]) {
         world.take(step);

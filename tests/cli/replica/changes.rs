@@ -6,9 +6,13 @@ use crate::common::{eventually, run};
 
 /// Stops the first `count` nodes, and starts `new_count`.
 fn restart_as(replicas: &mut Replicas, count: usize, new_count: usize) {
-    (0..count).for_each(|number| replicas.kill(number));
+    for number in 0..count {
+        replicas.kill(number);
+    }
     replicas.resize(new_count);
-    (0..new_count).for_each(|number| replicas.start(number));
+    for number in 0..new_count {
+        replicas.start(number);
+    }
 }
 
 #[track_caller]
@@ -28,7 +32,9 @@ fn cluster_grows_and_shrinks_with_its_writes() {
         restart_as(&mut replicas, count, new_count);
     }
     replicas.put_at_leader("of2", "1");
-    ["of1", "of3", "of2"].into_iter().for_each(|key| replicas.wait_for(1, key, Some("1")));
+    for key in ["of1", "of3", "of2"] {
+        replicas.wait_for(1, key, Some("1"));
+    }
 }
 
 #[test]
@@ -36,16 +42,22 @@ fn votes_begin_only_with_the_node_that_has_the_last_write() {
     let mut replicas = Replicas::of_three(&["--rule", "lowest"]);
     replicas.put(0, "a", "1");
     replicas.wait_same();
-    (1..3).for_each(|number| replicas.kill(number));
+    for number in 1..3 {
+        replicas.kill(number);
+    }
     replicas.put(0, "last", "1");
     replicas.set_flags(&[]);
     run(replicas.command(1)).expect(5).expect_stderr(&["stop all nodes", "pass --rule lowest --replication async"]);
     replicas.kill(0);
-    (1..3).for_each(|number| replicas.start(number));
+    for number in 1..3 {
+        replicas.start(number);
+    }
     wait_until_it_waits_for_first(&replicas, 1);
     replicas.start(0);
     replicas.put_at_leader("b", "2");
-    (0..3).for_each(|number| replicas.wait_for(number, "last", Some("1")));
+    for number in 0..3 {
+        replicas.wait_for(number, "last", Some("1"));
+    }
 }
 
 #[test]
@@ -53,18 +65,24 @@ fn lossless_mode_begins_only_with_the_node_that_has_the_last_write() {
     let mut replicas = Replicas::of_three(&["--replication", "async"]);
     replicas.put(0, "a", "1");
     replicas.wait_same();
-    (1..3).for_each(|number| replicas.kill(number));
+    for number in 1..3 {
+        replicas.kill(number);
+    }
     replicas.put(0, "last", "1");
     replicas.kill(0);
     replicas.set_flags(&[]);
-    (1..3).for_each(|number| replicas.start(number));
+    for number in 1..3 {
+        replicas.start(number);
+    }
     wait_until_it_waits_for_first(&replicas, 1);
     replicas.kill(1);
     replicas.start(1);
     wait_until_it_waits_for_first(&replicas, 1);
     replicas.start(0);
     replicas.put_at_leader("b", "2");
-    (0..3).for_each(|number| replicas.wait_for(number, "last", Some("1")));
+    for number in 0..3 {
+        replicas.wait_for(number, "last", Some("1"));
+    }
 }
 
 #[test]
@@ -74,9 +92,13 @@ fn unchanged_mode_and_a_weaker_one_wait_for_no_node() {
         let mut replicas = Replicas::of_three(before);
         replicas.put(0, "a", "1");
         replicas.wait_same();
-        (0..3).for_each(|number| replicas.kill(number));
+        for number in 0..3 {
+            replicas.kill(number);
+        }
         replicas.set_flags(after);
-        (1..3).for_each(|number| replicas.start(number));
+        for number in 1..3 {
+            replicas.start(number);
+        }
         replicas.put_at_leader("b", "2");
     }
 }
@@ -97,9 +119,13 @@ fn lossless_mode_begins_node_by_node() {
     replicas.wait_same();
 
     // The change is complete, so two nodes suffice again.
-    (0..3).for_each(|number| replicas.kill(number));
+    for number in 0..3 {
+        replicas.kill(number);
+    }
     replicas.set_flags(&[]);
-    (1..3).for_each(|number| replicas.start(number));
+    for number in 1..3 {
+        replicas.start(number);
+    }
     for key in ["a", "k0", "k1", "k2"] {
         replicas.wait_for(1, key, Some("1"));
     }
@@ -111,10 +137,14 @@ fn lossless_mode_without_a_directory_must_be_accepted() {
     let mut replicas = Replicas::of_three(&["--replication", "async"]);
     replicas.put(0, "a", "1");
     replicas.wait_same();
-    (0..3).for_each(|number| replicas.kill(number));
+    for number in 0..3 {
+        replicas.kill(number);
+    }
     replicas.wipe(0);
     replicas.set_flags(&["--accept-loss"]);
-    (0..2).for_each(|number| replicas.start(number));
+    for number in 0..2 {
+        replicas.start(number);
+    }
     replicas.set_flags(&[]);
     run(replicas.command(2)).expect(6).expect_stderr(&["needs 3 of them", "--accept-loss"]);
     replicas.set_flags(&["--accept-loss"]);
@@ -127,7 +157,9 @@ fn change_without_enough_old_directories_must_be_accepted() {
     let mut replicas = Replicas::of_three(&[]);
     replicas.put(0, "a", "1");
     replicas.wait_same();
-    (0..3).for_each(|number| replicas.kill(number));
+    for number in 0..3 {
+        replicas.kill(number);
+    }
     replicas.wipe(1);
     replicas.resize(2);
     replicas.start(1);
@@ -140,7 +172,9 @@ fn change_without_enough_old_directories_must_be_accepted() {
 #[test]
 fn change_needs_all_nodes_of_an_asynchronous_cluster() {
     let mut replicas = Replicas::of_three(&["--replication", "async"]);
-    (0..3).for_each(|number| replicas.kill(number));
+    for number in 0..3 {
+        replicas.kill(number);
+    }
     replicas.resize(2);
     replicas.set_flags(&[]);
     run(replicas.command(0)).expect(6).expect_stderr(&["needs 3 of them"]);
@@ -152,14 +186,18 @@ fn new_node_may_be_recreated_while_the_change_waits() {
     replicas.put(0, "a", "1");
     replicas.kill(0);
     replicas.resize(3);
-    [1, 0].into_iter().for_each(|number| replicas.start(number));
+    for number in [1, 0] {
+        replicas.start(number);
+    }
     replicas.node(0).process.err.line_with("no answer from node-3");
     eventually("that the new node names the cause", || {
         let health = status(replicas.addr(1)).map_err(|error| error.to_string())?["health"].to_string();
         if health.contains("no answer from node-3") && !health.contains("first start") { Ok(()) } else { Err(health) }
     });
     replicas.wipe(1);
-    (1..3).for_each(|number| replicas.start(number));
+    for number in 1..3 {
+        replicas.start(number);
+    }
     replicas.wait_for(1, "a", Some("1"));
 }
 

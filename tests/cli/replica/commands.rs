@@ -34,7 +34,8 @@ fn dumped_data_can_be_restored_on_another_node() {
     let (second, _dir) = single_node();
     put(&second, "/key/nothing", "7").expect(200);
     put(&second, "/key/own", "1").expect(200);
-    let (addr, file) = (second.addr.to_string(), dir.path().join("dump"));
+    let addr = second.addr.to_string();
+    let file = dir.path().join("dump");
     fs::write(&file, &dump).unwrap();
     let restore = ["restore", &addr, file.to_str().unwrap()];
     let stdout = replica(&restore).expect(0).stdout;
@@ -81,7 +82,8 @@ fn cut_or_empty_dump_is_restored_only_with_partial() {
 #[test]
 fn rolled_back_writes_can_be_restored() {
     let (node, dir) = single_node();
-    let (addr, file) = (node.addr.to_string(), dir.path().join("1-2.jsonl"));
+    let addr = node.addr.to_string();
+    let file = dir.path().join("1-2.jsonl");
     put(&node, "/key/gone", "1").expect(200);
     let lines = [
         r#"{"complete":false,"fork":{"term":1,"offset":1},"note":"some are missing"}"#,
@@ -106,7 +108,8 @@ fn rolled_back_writes_can_be_restored() {
 #[test]
 fn restore_of_many_batches_writes_the_newest_value_of_each_key_and_checks_sizes_first() {
     let (node, dir) = single_node();
-    let (addr, file) = (node.addr.to_string(), dir.path().join("dump"));
+    let addr = node.addr.to_string();
+    let file = dir.path().join("dump");
     let lines =
         |value: u8| String::from_iter((0..2500).map(|key| format!("{{\"key\":\"{key:04}\",\"value\":{value}}}\n")));
     let restore = ["restore", &addr, file.to_str().unwrap()];
@@ -146,7 +149,8 @@ fn restore_reads_more_keys_than_fit_into_its_memory() {
 fn data_can_be_dumped_through_follower() {
     let mut replicas = Replicas::of_three(&[]);
     let leader = replicas.put_at_leader("a", "1");
-    let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let follower = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     let addr = replicas.addr(follower).to_string();
     assert_eq!(replica(&["dump", &addr]).expect(0).stdout, "{\"key\":\"a\",\"value\":1}\n");
     replicas.wait_for(follower, "a", Some("1"));

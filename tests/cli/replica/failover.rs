@@ -1,5 +1,7 @@
 //! Tests of replication and failover with three `replica-node` processes.
 
+use std::assert_matches;
+
 use serde_json::{Value, json};
 
 use crate::common::eventually;
@@ -16,7 +18,8 @@ fn followers_serve_reads_but_reject_writes() {
         (&written["success"], &written["leaderId"], &json!(written["acks"].as_u64() >= Some(2))),
         (&json!(true), &json!("node-1"), &json!(true))
     );
-    let (offset, term) = (written["offset"].as_u64().unwrap(), written["term"].as_u64().unwrap());
+    let offset = written["offset"].as_u64().unwrap();
+    let term = written["term"].as_u64().unwrap();
     for number in 0..3 {
         let read = replicas.get(number, &format!("/key/user/1?after={offset}&timeout=10s")).expect(200);
         assert!(read.text().contains(r#""value":{"name":"Ada","n":1.0}"#), "as it was put: {read:?}");
@@ -50,7 +53,7 @@ fn read_blocks_until_follower_reaches_requested_offset() {
     replicas.partition(&[&[1], &[0], &[]]);
     let offset = replicas.put(0, "a", "2")["offset"].as_u64().unwrap();
     let early = replicas.get(1, &format!("/key/a?after={offset}&timeout=500ms"));
-    assert!(early.is_late() || early.status == 504 && early.json()["offset"] == offset - 1, "{early:?}");
+    assert!(early.is_late() || (early.status == 504 && early.json()["offset"] == offset - 1), "{early:?}");
     let mut waiting = Http::connect(replicas.addr(1)).unwrap();
     waiting.send(http::request("GET", &format!("/key/a?after={offset}&timeout=30s"), &[], b"")).unwrap();
     replicas.partition(&[&[], &[], &[]]);
@@ -82,7 +85,9 @@ fn failover_loses_no_write() {
     replicas.wait_same();
     // With two of three nodes down, the leader steps down and rejects writes without applying them.
     let others: Vec<_> = (0..3).filter(|number| *number != second).collect();
-    others.iter().for_each(|number| replicas.kill(*number));
+    for number in &others {
+        replicas.kill(*number);
+    }
     eventually("that it leads no longer", || {
         let response = replicas.request(second, "PUT", "/key/alone?timeout=200ms", "1");
         if response.status == 503 { Ok(()) } else { Err(format!("{response:?}")) }
@@ -114,7 +119,7 @@ fn paused_leader_acknowledges_no_write_after_resuming() {
         let response = connection.read_response(false).unwrap();
         // The old leader may read delayed messages from its followers, assume that it is still the leader, and attempt the write. The write
         // then times out (504).
-        assert!(matches!(response.status, 409 | 503 | 504), "{response:?}");
+        assert_matches!(response.status, 409 | 503 | 504, "{response:?}");
     }
     let fenced = eventually("that it follows", || {
         let response = replicas.request(first, "PUT", &format!("/key/a?term={term}"), "5");
@@ -155,7 +160,7 @@ fn replaced_leader_reports_lost_writes_in_async_mode() {
             acknowledged += 1;
             assert!(rejected.contains(&format!("\"late{number}\"")), "acknowledged, and nowhere: {rejected}");
         } else {
-            assert!(matches!(status, 503 | 504), "{statuses:?}");
+            assert_matches!(status, 503 | 504, "{statuses:?}");
         }
         replicas.get(first, &format!("/key/late{number}")).expect(404);
     }
@@ -262,10 +267,16 @@ fn data_survives_restart_of_all_nodes() {
     replicas.wait_same(); // the leader waits only for followers that have caught up
     let written = replicas.put(0, "a", "1");
     assert_eq!(written["acks"], 3, "{written}");
-    (0..3).for_each(|number| replicas.kill(number));
-    (0..3).for_each(|number| replicas.start(number));
+    for number in 0..3 {
+        replicas.kill(number);
+    }
+    for number in 0..3 {
+        replicas.start(number);
+    }
     replicas.leader();
-    (0..3).for_each(|number| replicas.wait_for(number, "a", Some("1")));
+    for number in 0..3 {
+        replicas.wait_for(number, "a", Some("1"));
+    }
     replicas.put_at_leader("b", "2");
     replicas.wait_same();
 }
@@ -315,7 +326,8 @@ fn event_stream_resumes_after_last_event_id() {
     stream.send(http::request("GET", "/events", &[], b"")).unwrap();
     while !stream.line().unwrap().is_empty() {} // skip the response headers
     replicas.request(0, "POST", "/step-down?timeout=10s", r#"{"to":"node-2"}"#).expect(200);
-    let (mut id, mut data) = (None, None);
+    let mut id = None;
+    let mut data = None;
     while data.is_none() {
         let line = stream.line().unwrap();
         id = line.strip_prefix("id: ").map(str::to_owned).or(id);

@@ -10,16 +10,21 @@ use crate::common::{eventually, throughout};
 
 /// Starts three nodes, and closes a firewall on the connections for which `is_blocked(from, to)` holds. node-1 is the leader until then.
 fn behind_firewall(is_blocked: impl Fn(usize, usize) -> bool) -> Replicas {
-    let (mut replicas, firewall) = (Replicas::not_started(3, &["--rule", "lowest"], false), Firewall::open());
+    let mut replicas = Replicas::not_started(3, &["--rule", "lowest"], false);
+    let firewall = Firewall::open();
     for (from, to) in (0..3).flat_map(|from| (0..3).map(move |to| (from, to))) {
         if from != to && is_blocked(from, to) {
             replicas.route(from, to, firewall.before(replicas.addr(to)));
         }
     }
-    (0..3).for_each(|number| replicas.start(number));
+    for number in 0..3 {
+        replicas.start(number);
+    }
     replicas.make_first_lead();
     replicas.put(0, "a", "1");
-    (1..3).for_each(|number| replicas.wait_for(number, "a", Some("1")));
+    for number in 1..3 {
+        replicas.wait_for(number, "a", Some("1"));
+    }
     firewall.close();
     replicas
 }
@@ -57,15 +62,20 @@ fn leader_that_is_cut_off_in_one_direction_is_replaced() {
 fn leader_keeps_serving_if_both_followers_are_behind_firewalls() {
     let replicas = behind_firewall(|_, to| to != 0);
     let term = replicas.status(0)["term"].clone();
-    (1..3).for_each(|number| wait_until_unhealthy(&replicas, number));
+    for number in 1..3 {
+        wait_until_unhealthy(&replicas, number);
+    }
     keeps_serving(&replicas, &term);
 }
 
 #[test]
 fn stale_follower_that_cannot_connect_does_not_depose_the_leader() {
-    let (mut replicas, firewall) = (Replicas::not_started(2, &["--rule", "lowest"], false), Firewall::open());
+    let mut replicas = Replicas::not_started(2, &["--rule", "lowest"], false);
+    let firewall = Firewall::open();
     replicas.route(1, 0, firewall.before(replicas.addr(0)));
-    (0..2).for_each(|number| replicas.start(number));
+    for number in 0..2 {
+        replicas.start(number);
+    }
     replicas.make_first_lead();
     replicas.kill(1);
     let term = replicas.put(0, "a", "1")["term"].clone();

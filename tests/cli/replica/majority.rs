@@ -1,7 +1,7 @@
 //! Tests of `replica-node` without options of mode: copies on a majority, current reads, and lost directories.
 
-use std::fs;
 use std::time::Duration;
+use std::{assert_matches, fs};
 
 use crate::common::cluster::status;
 use crate::common::http::{Http, request};
@@ -11,11 +11,13 @@ use crate::common::{eventually, replica_node, run, throughout};
 #[test]
 fn write_of_five_nodes_needs_three_disks() {
     let mut replicas = Replicas::of(5, &[]);
-    (3..5).for_each(|number| replicas.kill(number));
+    for number in 3..5 {
+        replicas.kill(number);
+    }
     assert_eq!(replicas.put(0, "a", "1")["acks"], 3);
     replicas.kill(2);
     let refused = replicas.request(0, "PUT", "/key/b?timeout=200ms", "1");
-    assert!(matches!(refused.status, 503 | 504), "{refused:?}");
+    assert_matches!(refused.status, 503 | 504, "{refused:?}");
 }
 
 #[test]
@@ -29,7 +31,9 @@ fn two_nodes_say_that_they_have_no_failover() {
 fn killed_leader_is_replaced_without_the_election_timeout() {
     let mut replicas = Replicas::not_started(3, &[], false);
     replicas.set_times(&["--heartbeat", "100ms", "--election-timeout", "10m"]);
-    (0..3).for_each(|number| replicas.start(number));
+    for number in 0..3 {
+        replicas.start(number);
+    }
     let first = replicas.put_at_leader("a", "1");
     replicas.wait_same();
     replicas.kill(first);
@@ -59,7 +63,9 @@ fn restarted_survivor_dumps_the_writes_on_its_disk() {
     let mut replicas = Replicas::of_three(&[]);
     replicas.kill(2);
     replicas.put(0, "last", "1");
-    (0..2).for_each(|number| replicas.kill(number));
+    for number in 0..2 {
+        replicas.kill(number);
+    }
     replicas.start(1);
     let mut dump = replica_node();
     dump.args(["dump", "--local", &replicas.addr(1).to_string()]);
@@ -82,7 +88,8 @@ fn wiped_node_rejoins_by_itself_and_votes_again() {
 #[test]
 fn advice_after_a_start_without_the_volume_keeps_the_writes() {
     let mut replicas = Replicas::of_three(&[]);
-    let (data_dir, volume) = (replicas.data_dir(2), replicas.dir().join("volume"));
+    let data_dir = replicas.data_dir(2);
+    let volume = replicas.dir().join("volume");
     replicas.put(0, "a", "1");
     replicas.wait_same();
     replicas.kill(2);
@@ -110,9 +117,13 @@ fn wiped_majority_waits_for_replace() {
     let mut replicas = Replicas::of_three(&[]);
     replicas.put(0, "a", "1");
     replicas.wait_same();
-    (0..2).for_each(|number| replicas.wipe(number));
+    for number in 0..2 {
+        replicas.wipe(number);
+    }
     replicas.set_flags(&["--peers-have-no-data"]);
-    (0..2).for_each(|number| replicas.start(number));
+    for number in 0..2 {
+        replicas.start(number);
+    }
     eventually("a refusal", || {
         let health = status(replicas.addr(0)).map_err(|error| error.to_string())?["health"].to_string();
         if health.contains("'A lost data directory'") { Ok(()) } else { Err(health) }
@@ -125,7 +136,9 @@ fn wiped_majority_waits_for_replace() {
         });
     }
     replicas.put_at_leader("b", "2");
-    (0..3).for_each(|number| replicas.wait_for(number, "a", Some("1")));
+    for number in 0..3 {
+        replicas.wait_for(number, "a", Some("1"));
+    }
     let running = format!(r#"{{"id":"{}"}}"#, Replicas::id(0));
     replicas.request(2, "POST", "/replace", &running).expect(409);
 }
@@ -135,9 +148,13 @@ fn stopping_leader_does_not_wait_for_peers_that_have_stopped() {
     let mut replicas = Replicas::with_default_times(&[]);
     let leader = replicas.put_at_leader("a", "1");
     let followers = || (0..3).filter(|number| *number != leader);
-    followers().for_each(|number| replicas.node(number).process.signal("STOP"));
+    for number in followers() {
+        replicas.node(number).process.signal("STOP");
+    }
     replicas.node(leader).process.signal("TERM");
-    followers().for_each(|number| replicas.kill(number));
+    for number in followers() {
+        replicas.kill(number);
+    }
     let log = replicas.log_at_exit(leader);
     assert!(!log.contains("took over"), "{log}");
 }

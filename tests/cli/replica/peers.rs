@@ -14,7 +14,9 @@ fn node_learns_peer_names_if_given_only_urls() {
     let mut replicas = Replicas::by_url(&["--rule", "lowest"]);
     let leader = replicas.leader();
     replicas.put(leader, "a", "1");
-    (0..3).for_each(|number| replicas.wait_for(number, "a", Some("1")));
+    for number in 0..3 {
+        replicas.wait_for(number, "a", Some("1"));
+    }
     let status = replicas.status(0);
     let mut ids: Vec<_> = status["peers"].as_array().unwrap().iter().map(|peer| peer["id"].clone()).collect();
     ids.sort_by_key(ToString::to_string);
@@ -25,7 +27,9 @@ fn node_learns_peer_names_if_given_only_urls() {
         let names = fs::read_to_string(replicas.data_dir(1).join("names.json")).map_err(|error| error.to_string())?;
         if names.contains("node-1") && names.contains("node-3") { Ok(()) } else { Err(names) }
     });
-    (0..3).for_each(|number| replicas.kill(number));
+    for number in 0..3 {
+        replicas.kill(number);
+    }
     replicas.start(1);
     eventually("the names of those that are down", || {
         let peers = replicas.status(1)["peers"].to_string();
@@ -102,11 +106,14 @@ fn member_with_omitted_peers_is_refused_and_can_rejoin() {
 #[test]
 fn member_without_peers_and_key_is_refused_beside_cluster_with_key() {
     let home = data_dir();
-    let (key, mut keygen) = (home.path().join("belt.key"), replica_node());
+    let key = home.path().join("belt.key");
+    let mut keygen = replica_node();
     keygen.args(["keygen", "--out"]).arg(&key);
     run(keygen).expect(0);
     let mut replicas = Replicas::not_started(2, &["--key-file", key.to_str().unwrap()], false);
-    (0..2).for_each(|number| replicas.start(number));
+    for number in 0..2 {
+        replicas.start(number);
+    }
     replicas.kill(0);
     run(first_node_with(&replicas, &[])).expect(2).expect_stderr(&[
         "cannot be asked",
@@ -139,7 +146,9 @@ fn last_member_runs_alone_only_on_request_and_cannot_return_with_that_log() {
     let mut replicas = Replicas::of_three(&[]);
     replicas.put(0, "a", "1");
     replicas.wait_same();
-    (0..3).for_each(|number| replicas.kill(number));
+    for number in 0..3 {
+        replicas.kill(number);
+    }
     run(first_node_with(&replicas, &[])).expect(6).expect_stderr(&["needs 2 of them", "--accept-loss"]);
     let mut alone = Server::start(first_node_with(&replicas, &["--accept-loss"]));
     super::wait_leader(&alone);
@@ -147,7 +156,9 @@ fn last_member_runs_alone_only_on_request_and_cannot_return_with_that_log() {
     alone.process.err.line_with("node-1 leaves its peers node-2, node-3");
     run_and_expect_peer_rejection(replicas.command(1)).expect_stderr(&["peers of node-1, which runs alone"]);
     alone.stop();
-    (1..3).for_each(|number| replicas.start(number));
+    for number in 1..3 {
+        replicas.start(number);
+    }
     run(replicas.command(0)).expect(6).expect_stderr(&["One log could overwrite", "start the others empty"]);
 }
 
@@ -272,7 +283,9 @@ fn successor_without_cluster_id_arrives_at_id_of_first_leader() {
     };
     replicas.put(0, "a", "1");
     let ids = [0, 1, 2].map(id_of);
-    (0..3).for_each(|number| replicas.kill(number));
+    for number in 0..3 {
+        replicas.kill(number);
+    }
     for number in [1, 2] {
         fs::remove_file(&files[number]).unwrap();
         replicas.start(number);

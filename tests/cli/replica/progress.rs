@@ -9,7 +9,9 @@ fn with_narrow_leader(replication: &str) -> (Replicas, usize) {
     let mut replicas = Replicas::not_started(3, &["--rule", "vote", "--replication", replication], false);
     let firewalls = [(); 3].map(|()| Firewall::open());
     for (from, firewall) in firewalls.iter().enumerate() {
-        (0..3).for_each(|to| replicas.route(from, to, firewall.before(replicas.addr(to))));
+        for to in 0..3 {
+            replicas.route(from, to, firewall.before(replicas.addr(to)));
+        }
         replicas.start(from);
     }
     let leader = replicas.leader();
@@ -40,9 +42,7 @@ fn leader_with_the_only_copy_of_asynchronous_writes_stays_and_warns() {
         if warnings.contains("stays behind") { Ok(()) } else { Err(warnings) }
     });
     let readiness = || replicas.get((leader + 1) % 3, "/readyz").text();
-    eventually("a follower that is not ready", || {
-        readiness().contains("has been behind").then_some(()).ok_or_else(readiness)
-    });
+    eventually("a follower that is not ready", || readiness().contains("has been behind").ok_or_else(readiness));
     assert_eq!(replicas.put(leader, "small", "1")["term"], term);
 }
 
@@ -58,7 +58,7 @@ fn leader_with_a_slow_disk_hands_over_all_asynchronous_writes() {
     let before = replicas.status(first)["lastOffset"].take();
     std::thread::scope(|scope| {
         scope.spawn(|| write("flushing"));
-        eventually("an entry", || (replicas.status(first)["lastOffset"] != before).then_some(()).ok_or("none"));
+        eventually("an entry", || (replicas.status(first)["lastOffset"] != before).ok_or("none"));
         write("queued");
     });
     let second = replicas.leader_among(&[(first + 1) % 3, (first + 2) % 3]);

@@ -59,7 +59,8 @@ fn rolled_back_writes_are_saved_to_file() {
     assert_eq!(rejected.len(), 20);
 
     // `/rejected` returns the same writes, one page at a time.
-    let (mut paged, mut after) = (Vec::new(), String::new());
+    let mut paged = Vec::new();
+    let mut after = String::new();
     loop {
         let page = replicas.get(0, &format!("/rejected?limit=7{after}")).expect(200).json();
         paged.extend(page["writes"].as_array().unwrap().iter().cloned());
@@ -85,7 +86,11 @@ fn rolled_back_writes_are_saved_to_file() {
 fn lean_backlog_costs_no_rolled_back_write_and_no_resync() {
     let mut replicas = Replicas::of_three(&["--rule", "lowest", "--cut", "--max-data", "32MiB"]);
     let value = format!("\"{}\"", "v".repeat(50_000));
-    let write = |replicas: &Replicas, number| (0..60).for_each(|_| drop(replicas.put(number, "key", &value)));
+    let write = |replicas: &Replicas, number| {
+        for _ in 0..60 {
+            replicas.put(number, "key", &value);
+        }
+    };
     write(&replicas, 0);
     replicas.wait_same();
     replicas.partition(&[&[1, 2], &[0], &[0]]);
@@ -154,9 +159,11 @@ fn partitioned_leader_rejects_writes_after_lag_timeout() {
     // Start the clock once the partition is in place. The leader's last contact with a follower cannot be later than that.
     replicas.partition(&cut);
     let start = Instant::now();
-    let (mut acknowledged, mut last) = (BTreeSet::new(), Duration::ZERO);
+    let mut acknowledged = BTreeSet::new();
+    let mut last = Duration::ZERO;
     let refused = eventually("a refusal", || {
-        let (key, sent) = (format!("late{}", acknowledged.len()), start.elapsed());
+        let key = format!("late{}", acknowledged.len());
+        let sent = start.elapsed();
         let response = replicas.request(first, "PUT", &format!("/key/{key}"), "1");
         if response.status == 200 {
             acknowledged.insert(key);
@@ -201,7 +208,9 @@ fn restart_with_a_wiped_leader(while_down: impl FnOnce(&Replicas)) {
     eventually("the id of the cluster", || {
         fs::read(replicas.data_dir(2).join("cluster.json")).map_err(|e| e.to_string())
     });
-    (0..3).for_each(|number| replicas.kill(number));
+    for number in 0..3 {
+        replicas.kill(number);
+    }
     fs::remove_dir_all(replicas.data_dir(0)).unwrap();
     while_down(&replicas);
     replicas.start(0);

@@ -96,7 +96,8 @@ fn node_rejects_unusable_data_directory() {
     let mut other = replica_node();
     other.args(["--id", "node-2", "--listen", "127.0.0.1:0", "--data-dir", "node-1.replica"]).current_dir(dir.path());
     run(other).expect(6).expect_stderr(&["belongs to replica-node node-1"]);
-    let (original, copy) = (dir.path().join("node-1.replica"), dir.path().join("copy"));
+    let original = dir.path().join("node-1.replica");
+    let copy = dir.path().join("copy");
     let copied = std::process::Command::new("cp").arg("-r").arg(&original).arg(&copy).status().unwrap();
     assert!(copied.success());
     run(command_in(dir.path(), &["--data-dir", "copy"])).expect(6).expect_stderr(&["is a copy", "--moved"]);

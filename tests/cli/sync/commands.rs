@@ -64,7 +64,9 @@ fn maintenance_subcommands_work_while_sync_is_stopped() {
     folder.agree_on(&[("a", "first")]);
     fs::write(folder.dir(1).join("a"), "second").unwrap();
     folder.agree_on(&[("a", "second")]);
-    [first, second].iter_mut().for_each(|server| assert!(server.stop().success()));
+    for server in &mut [first, second] {
+        assert!(server.stop().success());
+    }
 
     assert!(folder.run_subcommand("wait", &[], 3).contains("sync-peer run is not running for"));
     assert_eq!(folder.run_subcommand("restore", &["a"], 0), "a\n");

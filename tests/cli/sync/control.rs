@@ -39,7 +39,8 @@ fn commands_reach_process_on_exfat() {
     let Some(mount) = Mount::exfat(&folder.home.path().join("disk")) else { return };
     folder.move_to(1, &mount);
     save(&folder.dir(0), &[("a", "1")]);
-    let (b, first) = (folder.dir(1), folder.start(0, &[]));
+    let b = folder.dir(1);
+    let first = folder.start(0, &[]);
     for _ in 0..2 {
         let mut second = folder.start(1, &[&first]);
         sync(&["wait", b.to_str().unwrap()]).expect(0);
@@ -69,10 +70,12 @@ fn commands_and_peers_are_accepted_after_shortage_of_descriptors() {
     use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
     let folder = Folder::of(2);
-    let (a, first) = (folder.dir(0), folder.start(0, &[]));
+    let a = folder.dir(0);
+    let first = folder.start(0, &[]);
     first.process.out.event("scan");
     assert_eq!(status(&a)["running"], true); // the listeners read the limit when they start
-    let (pid, normal) = (Pid::from_raw(first.process.pid() as i32), getrlimit(Resource::Nofile));
+    let pid = Pid::from_raw(first.process.pid() as i32);
+    let normal = getrlimit(Resource::Nofile);
     prlimit(pid, Resource::Nofile, Rlimit { current: Some(3), ..normal }).unwrap();
     let mut wait = sync_peer();
     wait.arg("wait").arg(&a).args(["--timeout", "3m"]);
@@ -91,9 +94,11 @@ fn commands_and_peers_are_accepted_after_shortage_of_descriptors() {
 #[test]
 fn unreachable_process_is_not_reported_as_stopped() {
     let folder = Folder::of(2);
-    let (a, mut first) = (folder.dir(0), folder.start(0, &[]));
+    let a = folder.dir(0);
+    let mut first = folder.start(0, &[]);
     fs::remove_file(a.join(".sync/control")).unwrap();
-    let (dir, why) = (a.to_str().unwrap(), "but cannot be reached");
+    let dir = a.to_str().unwrap();
+    let why = "but cannot be reached";
     let text = sync(&["status", dir]).expect(0).stdout;
     assert!(text.contains(why) && !text.contains("not running"), "{text}");
     let now = status(&a);
@@ -114,7 +119,8 @@ fn other_user_cannot_command_process_without_socket_file() {
         return skip("root, util-linux and python3");
     }
     let folder = Folder::of(1);
-    let (a, _first) = (folder.dir(0), start_without_socket_file(&folder));
+    let a = folder.dir(0);
+    let _first = start_without_socket_file(&folder);
     let as_user = |uid: u32, inner: &Command| {
         let mut command = Command::new("setpriv");
         command.args([format!("--reuid={uid}"), format!("--regid={uid}")]).arg("--clear-groups");

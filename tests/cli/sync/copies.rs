@@ -11,7 +11,8 @@ use crate::common::{Server, eventually};
 
 /// Changes files in a directory that has no peers, and asserts that `sync-peer checkout` restores the old versions of these files.
 fn check_old_versions(folder: &Folder, options: &[&str]) {
-    let (dir, large) = (folder.dir(0), "many words ".repeat(20_000));
+    let dir = folder.dir(0);
+    let large = "many words ".repeat(20_000);
     save(&dir, &[("changed", "old"), ("deleted", "x"), ("large", &large)]);
     let mut command = folder.command(0, &[], "run");
     command.args(options);
@@ -79,7 +80,9 @@ fn backup_copies_are_removed_if_incoming_file_needs_space() {
 fn file_can_be_restored_after_mass_deletion() {
     let folder = Folder::of(1);
     let dir = folder.dir(0);
-    (0..14).for_each(|number| save(&dir, &[(&format!("{number}"), &format!("private {number}"))]));
+    for number in 0..14 {
+        save(&dir, &[(&format!("{number}"), &format!("private {number}"))]);
+    }
     let mut command = folder.command(0, &[], "run");
     command.args(["--copies", "always"]);
     let run = Server::start(command);
@@ -87,7 +90,11 @@ fn file_can_be_restored_after_mass_deletion() {
         let copies = fs::read_dir(dir.join(".sync/copies")).map_or(0, Iterator::count);
         if copies == 14 { Ok(()) } else { Err(copies) }
     });
-    at_once(&run, || (0..14).for_each(|number| fs::remove_file(dir.join(number.to_string())).unwrap()));
+    at_once(&run, || {
+        for number in 0..14 {
+            fs::remove_file(dir.join(number.to_string())).unwrap();
+        }
+    });
     run.process.out.event("doubt");
     let root = dir.to_str().unwrap();
     sync(&["forget", root, "5"]).expect(0);

@@ -38,7 +38,8 @@ fn sync_resumes_after_disk_space_is_freed() {
     let folder = Folder::of(2);
     let Some(mount) = Mount::tmpfs(&folder.home.path().join("disk"), "12m") else { return };
     folder.move_to(1, &mount);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     let large: Vec<u8> = (0..5_000_000_u32).flat_map(u32::to_le_bytes).collect();
     fs::write(a.join("large"), &large).unwrap();
     save(&a, &[("small", "1")]);
@@ -53,7 +54,9 @@ fn sync_resumes_after_disk_space_is_freed() {
 
     // Fill the disk completely, so that the peer cannot write any change to its event log.
     let filler = fill(&mount);
-    (0..50).for_each(|file| save(&a, &[("small", "3"), (&format!("more/{file}"), "4")]));
+    for file in 0..50 {
+        save(&a, &[("small", "3"), (&format!("more/{file}"), "4")]);
+    }
     eventually("to say that the log is full", || {
         let events = second.process.out.events();
         let is_full =
@@ -78,7 +81,8 @@ fn file_survives_case_only_rename_on_exfat() {
     let folder = Folder::of(2);
     let Some(mount) = Mount::exfat(&folder.home.path().join("disk")) else { return };
     folder.move_to(1, &mount);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     save(&a, &[("Thesis.txt", "1"), ("Photos/one", "2")]);
     let (first, mut second) = folder.start_two();
     let has = |peer: usize, expected: &str| {
@@ -221,7 +225,8 @@ fn unmounting_bind_mount_deletes_nothing_on_peers() {
         return;
     }
     let folder = Folder::of(2);
-    let (photos, elsewhere) = (folder.dir(0).join("photos"), folder.home.path().join("elsewhere"));
+    let photos = folder.dir(0).join("photos");
+    let elsewhere = folder.home.path().join("elsewhere");
     save(&folder.dir(0), &[("a", "1")]);
     save(&elsewhere, &[("1", "one"), ("2", "two")]);
     fs::create_dir(&photos).unwrap();
@@ -303,7 +308,8 @@ fn start_as_nobody(folder: &Folder, peer: usize, to: &Server) -> Option<Server> 
 #[test]
 fn unreadable_files_are_not_deleted_on_peers() {
     let folder = Folder::in_memory(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     save(&a, &[("closed", "1"), ("dir/x", "2"), ("dir/e/y", "3"), ("c", "4"), ("tight/z", "5")]);
     let first = folder.start(0, &[]);
     let Some(mut second) = start_as_nobody(&folder, 1, &first) else { return };
@@ -362,7 +368,8 @@ fn all_files_sync_after_inotify_queue_overflow() {
         fs::write(a.join(format!("many/{number}")), format!("{number}")).unwrap();
     }
     save(&a, &[("here", "0")]);
-    let (one, two) = (a.join("here"), a.join("there"));
+    let one = a.join("here");
+    let two = a.join("there");
     for _ in 0..=queue / 4 {
         fs::rename(&one, &two).unwrap();
         fs::rename(&two, &one).unwrap();

@@ -55,7 +55,8 @@ fn vim_that_copies(path: &Path, text: &[u8]) {
 }
 
 fn libre_office(path: &Path, text: &[u8]) {
-    let (lock, new) = (path.with_file_name(".~lock.office.txt#"), path.with_file_name("lu1234.tmp"));
+    let lock = path.with_file_name(".~lock.office.txt#");
+    let new = path.with_file_name("lu1234.tmp");
     fs::write(&lock, "somebody").unwrap();
     in_place(&new, text);
     fs::rename(new, path).unwrap();
@@ -63,7 +64,8 @@ fn libre_office(path: &Path, text: &[u8]) {
 }
 
 fn word(path: &Path, text: &[u8]) {
-    let (new, old) = (path.with_file_name("~WRD0001.tmp"), path.with_file_name("~WRL0001.tmp"));
+    let new = path.with_file_name("~WRD0001.tmp");
+    let old = path.with_file_name("~WRL0001.tmp");
     fs::write(&new, text).unwrap();
     fs::rename(path, &old).unwrap();
     pause_ms(50);
@@ -72,7 +74,8 @@ fn word(path: &Path, text: &[u8]) {
 }
 
 fn sqlite(path: &Path, text: &[u8]) {
-    let (journal, file) = (path.with_extension("txt-journal"), File::options().write(true).open(path).unwrap());
+    let journal = path.with_extension("txt-journal");
+    let file = File::options().write(true).open(path).unwrap();
     fs::write(&journal, fs::read(path).unwrap()).unwrap();
     for (page, at) in text.chunks(LENGTH / 3).zip((0..).step_by(LENGTH / 3)) {
         file.write_all_at(page, at).unwrap();
@@ -89,7 +92,8 @@ type Save = fn(&Path, &[u8]);
 fn peer_receives_only_complete_versions_when_editor_saves() {
     const LAST: usize = 5;
     let folder = Folder::in_memory(2); // a busy disk would stretch the pauses within a save
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     let programs: [(&str, Save); 6] = [
         ("in_place", in_place),
         ("vim", vim),
@@ -99,7 +103,9 @@ fn peer_receives_only_complete_versions_when_editor_saves() {
         ("sqlite", sqlite),
     ];
     let file = |name: &str| format!("{name}.txt");
-    programs.iter().for_each(|(name, _)| fs::write(a.join(file(name)), version(0)).unwrap());
+    for (name, _) in &programs {
+        fs::write(a.join(file(name)), version(0)).unwrap();
+    }
     let (_first, mut second) = folder.start_two();
     folder.agree("both have them", |tree| tree.len() == programs.len());
     std::thread::scope(|scope| {
@@ -151,7 +157,8 @@ fn write_is_not_lost_if_peer_replaces_open_file() {
     // Also test a large file. When it replaces one, `sync-peer` normally keeps only the changed chunks, and so would lose the write.
     for initial in ["begun\n".to_owned(), "begun\n".repeat(50_000)] {
         let folder = Folder::of(2);
-        let (a, b) = (folder.dir(0).join("log"), folder.dir(1).join("log"));
+        let a = folder.dir(0).join("log");
+        let b = folder.dir(1).join("log");
         fs::write(&a, &initial).unwrap();
         let (_first, _second) = folder.start_two();
         folder.agree("both have it", |tree| tree.len() == 1);

@@ -14,7 +14,9 @@ fn full_backup_names_the_missing_files_serves_and_recovers() {
     let once = |dir: &std::path::Path| sync(&["once", dir.to_str().unwrap(), "--with", target, "--no-delete-guard"]);
     let fill = |name: &str| drop(fs::write(mount.0.join(name), vec![1; 3 << 20]).unwrap_err());
     save(&home, &[("diary", "monday")]);
-    (10..50).for_each(|number| save(&home, &[(&format!("videos/{number}"), &number.to_string().repeat(50_000))]));
+    for number in 10..50 {
+        save(&home, &[(&format!("videos/{number}"), &number.to_string().repeat(50_000))]);
+    }
     let failed = once(&home).expect(1);
     let missing = 40 - fs::read_dir(backup.join("videos")).unwrap().count();
     assert_eq!(failed.stderr.matches("\n  videos/").count(), missing, "{failed:?}");

@@ -19,7 +19,8 @@ impl FolderWithHistory {
     /// Creates a history in which both peers edit the file `list` and peer 0 deletes the directory `d`.
     fn new() -> Self {
         let folder = Folder::of(2);
-        let (a, b) = (folder.dir(0), folder.dir(1));
+        let a = folder.dir(0);
+        let b = folder.dir(1);
         fs::write(a.join("list"), "one\ntwo\nthree\n").unwrap();
         fs::create_dir(a.join("d")).unwrap();
         fs::write(a.join("d/large"), "0123456789".repeat(30_000)).unwrap();
@@ -77,7 +78,8 @@ fn blame_subcommand_shows_author_of_each_line() {
 #[test]
 fn ls_subcommand_shows_last_known_files_of_offline_peer() {
     let FolderWithHistory { folder, _peers: peers } = FolderWithHistory::new();
-    let (dir, ben) = (folder.dir(0), folder.ids[1].clone());
+    let dir = folder.dir(0);
+    let ben = folder.ids[1].clone();
     let ls = |id: &str, code| sync(&["ls", dir.to_str().unwrap(), "--remote", id]).expect(code);
     assert_eq!(ls(&ben, 0).stdout.lines().count(), 1, "both have the same now");
     drop(peers);
@@ -98,7 +100,8 @@ fn checkout_fetches_thousands_of_old_versions_from_peer() {
         }
     };
     let _peers = folder.start_two();
-    let (dir, out) = (folder.dir(0), folder.home.path().join("old"));
+    let dir = folder.dir(0);
+    let out = folder.home.path().join("old");
     let wait = || drop(sync(&["wait", dir.to_str().unwrap()]).expect(0));
     all("old");
     wait();
@@ -114,7 +117,8 @@ fn checkout_fetches_thousands_of_old_versions_from_peer() {
 #[test]
 fn earlier_state_of_directory_can_be_inspected() {
     let past = FolderWithHistory::new();
-    let (first, out) = (past.first_event_id("d/large"), past.folder.home.path().join("old"));
+    let first = past.first_event_id("d/large");
+    let out = past.folder.home.path().join("old");
     let at = ["--at", &*first];
     assert_eq!(past.run_subcommand("ls", &at, 0).lines().count(), 3);
     assert_eq!(past.run_subcommand("ls", &[], 0).lines().count(), 1);

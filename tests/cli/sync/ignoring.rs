@@ -23,7 +23,8 @@ fn watches(server: &Server) -> usize {
 #[test]
 fn linked_and_nested_rules_and_editor_files_apply_on_both_peers() {
     let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     save(
         &a,
         &[(".gitignore", ".*\n"), ("p/.syncignore", "key\r"), (".env", "1"), ("p/key", "2"), ("a", "3"), ("a~", "4")],
@@ -41,7 +42,8 @@ fn linked_and_nested_rules_and_editor_files_apply_on_both_peers() {
 #[test]
 fn unreadable_rules_stop_synchronisation_until_they_are_mended() {
     let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     save(&a, &[(".syncignore", &"# much\n".repeat(50_000)), ("a.o", "1"), ("a", "1")]);
     let stopped = sync(&["status", a.to_str().unwrap()]).expect(0).stdout;
     assert!(stopped.contains(".syncignore: it has 350000 bytes"), "{stopped}");
@@ -103,7 +105,9 @@ fn watches_follow_the_rules() {
     }
     let folder = Folder::of(2);
     let a = folder.dir(0);
-    (0..300).for_each(|number| fs::create_dir_all(a.join(format!("p/modules/{number}"))).unwrap());
+    for number in 0..300 {
+        fs::create_dir_all(a.join(format!("p/modules/{number}"))).unwrap();
+    }
     save(&a, &[("p/.syncignore", "modules\n")]);
     let (first, _second) = folder.start_two();
     let has_watches = |range: std::ops::Range<usize>| {
@@ -121,7 +125,8 @@ fn watches_follow_the_rules() {
 #[test]
 fn options_add_rules_for_both_peers_and_dry_run_predicts_what_is_sent() {
     let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     save(&a, &[("p/.gitignore", "*.idx\n"), ("p/a.idx", "1"), ("p/.git/a.idx", "2"), (".env", "3"), ("a", "4")]);
     let second = folder.start(1, &[]);
     let once = |more: &[&str]| {

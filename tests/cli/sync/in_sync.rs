@@ -37,7 +37,9 @@ fn writes_to_open_file_arrive_without_scan() {
 fn unwatched_directories_are_polled_and_named() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
-    (0..100).for_each(|number| save(&a, &[(&format!("{number}/a"), "old")]));
+    for number in 0..100 {
+        save(&a, &[(&format!("{number}/a"), "old")]);
+    }
     // A user namespace has its own limit.
     let limited = |command: &Command| {
         let mut limited = Command::new("unshare");
@@ -51,7 +53,11 @@ fn unwatched_directories_are_polled_and_named() {
     let first = Server::start(limited(&folder.command(0, &[], "run")));
     let mut second = folder.start(1, &[&first]);
     assert!(status_in_sync(&folder, 0).contains("not watched, but scanned at intervals"));
-    let change_all = |text: &str| (0..100).for_each(|number| save(&a, &[(&format!("{number}/a"), text)]));
+    let change_all = |text: &str| {
+        for number in 0..100 {
+            save(&a, &[(&format!("{number}/a"), text)]);
+        }
+    };
     change_all("polled");
     folder.agree("the poll", |tree| tree.values().filter(|is| is.ends_with("polled")).count() == 100);
     // Each round starts while the peers still finish the last one, so they can reach "in sync" in the middle of a `status`.
@@ -74,7 +80,8 @@ fn disk_without_modes_publishes_none() {
     let folder = Folder::of(2);
     let Some(mount) = Mount::exfat(&folder.home.path().join("disk")) else { return };
     folder.move_to(1, &mount);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     save(&a, &[("d/edited", "1"), ("d/renamed", "2"), ("d/equal", "3")]);
     save(&b, &[("d/equal", "3")]);
     for (path, mode) in [("d", 0o700), ("d/edited", 0o600), ("d/renamed", 0o750), ("d/equal", 0o600)] {
@@ -113,7 +120,9 @@ fn branch_switches_and_builds_need_no_confirmation() {
     if Command::new("git").arg("--version").output().is_err() {
         return skip("git");
     }
-    (0..100).for_each(|number| save(&a, &[(&format!("src/{number}.c"), &format!("code {number}"))]));
+    for number in 0..100 {
+        save(&a, &[(&format!("src/{number}.c"), &format!("code {number}"))]);
+    }
     shell("git init -q -b 0; git add .; git commit -qm0; git checkout -qb 1; git mv src lib");
     shell("for file in lib/[1-7]*; do echo more >>$file; done; git commit -qam1");
     let (first, second) = folder.start_two();
@@ -122,8 +131,9 @@ fn branch_switches_and_builds_need_no_confirmation() {
         if round % 3 == 0 {
             sync(&["wait", a.to_str().unwrap(), "--timeout", "170s"]).expect(0);
         }
-        (0..400)
-            .for_each(|number| save(&a, &[(&format!("target/{number}.o"), &format!("object {number} {}", round % 4))]));
+        for number in 0..400 {
+            save(&a, &[(&format!("target/{number}.o"), &format!("object {number} {}", round % 4))]);
+        }
         sync(&["wait", a.to_str().unwrap(), "--timeout", "170s"]).expect(0);
         assert!(tree(&folder.dir(1)) == tree(&a), "the directories differ after round {round}");
     }
@@ -133,7 +143,9 @@ fn branch_switches_and_builds_need_no_confirmation() {
 #[test]
 fn emptied_directory_is_not_held_if_guard_is_off() {
     let folder = Folder::of(2);
-    (0..12).for_each(|file| save(&folder.dir(0), &[(&format!("d/{file}"), "text")]));
+    for file in 0..12 {
+        save(&folder.dir(0), &[(&format!("d/{file}"), "text")]);
+    }
     let mut command = folder.command(0, &[], "run");
     command.arg("--no-delete-guard");
     let first = Server::start(command);
@@ -146,7 +158,8 @@ fn emptied_directory_is_not_held_if_guard_is_off() {
 #[test]
 fn wait_once_and_restore_end_while_logs_are_written() {
     let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     let dir = a.to_str().unwrap();
     save(&a, &[("access.log", "start"), ("error.log", "start"), ("source", "old")]);
     let (first, mut second) = folder.start_two();
@@ -154,7 +167,11 @@ fn wait_once_and_restore_end_while_logs_are_written() {
     // The logs are written until `_stop` is dropped, also by a panic.
     let (_stop, stopped) = mpsc::channel::<()>();
     let mut logs = ["access.log", "error.log"].map(|name| File::options().append(true).open(a.join(name)).unwrap());
-    let mut write = move || logs.iter_mut().for_each(|log| log.write_all(b"line\n").unwrap());
+    let mut write = move || {
+        for log in &mut logs {
+            log.write_all(b"line\n").unwrap();
+        }
+    };
     write();
     thread::spawn(move || {
         while stopped.recv_timeout(Duration::from_millis(50)) == Err(RecvTimeoutError::Timeout) {

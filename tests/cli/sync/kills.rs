@@ -58,18 +58,23 @@ fn repeated_kills_lose_no_saved_content() {
     let number = |name: &str, default: u64| {
         std::env::var(name).map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name} is a number")))
     };
-    let (rounds, seed) = (number("NETBELT_ROUNDS", 15), number("NETBELT_SEED", 1));
+    let rounds = number("NETBELT_ROUNDS", 15);
+    let seed = number("NETBELT_SEED", 1);
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut draw = |below: u64| rng.next_u64() % below;
-    let (mut folder, mut count) = (Folder::in_memory(2), 0);
+    let mut folder = Folder::in_memory(2);
+    let mut count = 0;
     // `alive` holds the file contents that the test has saved and not later overwritten or deleted. All of them must survive.
-    let (mut alive, mut actions) = (BTreeSet::new(), Vec::new());
+    let mut alive = BTreeSet::new();
+    let mut actions = Vec::new();
     let addrs = [(); 2].map(|()| SocketAddr::from(([127, 0, 0, 1], reserve_port())));
     let mut peers = [0, 1].map(|peer| Some(start(&folder, peer, &addrs)));
     for _ in 0..rounds {
         for _ in 0..draw(30) {
-            let (peer, name) = (draw(2) as usize, format!("{}", draw(25)));
-            let (root, temp) = (folder.dir(peer), folder.home.path().join("temp"));
+            let peer = draw(2) as usize;
+            let name = format!("{}", draw(25));
+            let root = folder.dir(peer);
+            let temp = folder.home.path().join("temp");
             if draw(8) == 0 {
                 if fs::rename(root.join(&name), &temp).is_ok() {
                     let before = fs::read_to_string(&temp).unwrap();
@@ -89,7 +94,9 @@ fn repeated_kills_lose_no_saved_content() {
             before.map(|before| alive.remove(&before));
             alive.insert(text);
         }
-        (0..draw(20)).for_each(|_| wait_for_output(Duration::from_millis(10)));
+        for _ in 0..draw(20) {
+            wait_for_output(Duration::from_millis(10));
+        }
         let peer = draw(2) as usize;
         match &mut peers[peer] {
             Some(server) => {

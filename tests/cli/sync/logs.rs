@@ -19,7 +19,8 @@ fn log_of(root: &Path) -> File {
 #[test]
 fn peer_recovers_from_incomplete_record_in_event_log() {
     let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     save(&a, &[("a", "1"), ("b", "1")]);
     let (first, mut second) = folder.start_two();
     folder.agree_on(&[("a", "1"), ("b", "1")]);
@@ -57,7 +58,9 @@ fn restoring_old_backup_does_not_undo_later_changes() {
     // The three cases restore the whole directory, only `.sync`, or only the event log.
     for restored in ["", ".sync", ".sync/events.jsonl"] {
         let folder = Folder::of(2);
-        let (a, b, backup) = (folder.dir(0), folder.dir(1), folder.home.path().join("backup"));
+        let a = folder.dir(0);
+        let b = folder.dir(1);
+        let backup = folder.home.path().join("backup");
         save(&a, &[("gone", "1"), ("changed", "1"), ("same", "1")]);
         let (first, mut second) = folder.start_two();
         folder.agree_on(&[("changed", "1"), ("gone", "1"), ("same", "1")]);
@@ -68,7 +71,8 @@ fn restoring_old_backup_does_not_undo_later_changes() {
         save(&b, &[("changed", "2"), ("new", "2")]);
         folder.agree_on(&[("changed", "2"), ("new", "2"), ("same", "1")]);
         second.stop();
-        let (old, new) = (backup.join(restored), b.join(restored));
+        let old = backup.join(restored);
+        let new = b.join(restored);
         if old.is_dir() {
             fs::remove_dir_all(&new).unwrap();
         } else {
@@ -90,7 +94,9 @@ fn restoring_old_backup_does_not_undo_later_changes() {
 #[test]
 fn no_change_is_lost_if_peer_directory_is_cloned() {
     let mut folder = Folder::of(2);
-    let (a, b, clone) = (folder.dir(0), folder.dir(1), folder.dir(2));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
+    let clone = folder.dir(2);
     save(&a, &[("a", "1"), ("b", "1"), ("c", "1")]);
     let (first, mut second) = folder.start_two();
     folder.agree_on(&[("a", "1"), ("b", "1"), ("c", "1")]);

@@ -148,7 +148,8 @@ fn save(root: &Path, files: &[(&str, &str)]) {
 
 /// Returns every path under `root` except `.sync`, with its permissions, modification time and content.
 fn tree(root: &Path) -> BTreeMap<String, String> {
-    let (mut tree, mut open) = (BTreeMap::new(), vec![root.to_owned()]);
+    let mut tree = BTreeMap::new();
+    let mut open = vec![root.to_owned()];
     while let Some(directory) = open.pop() {
         for entry in
             fs::read_dir(&directory).into_iter().flatten().flatten().filter(|entry| entry.file_name() != ".sync")
@@ -257,7 +258,9 @@ fn peer_warns_if_another_peer_has_same_id() {
         command.arg("run").arg(folder.dir(peer)).arg("--json");
         Server::start(net.on(1, &command))
     });
-    started.iter_mut().for_each(|one| drop(one.process.err.line_with("has the same id as")));
+    for one in &mut started {
+        one.process.err.line_with("has the same id as");
+    }
 }
 
 /// Checks that three peers on two hosts discover each other and synchronise without any configured address.
@@ -340,7 +343,8 @@ fn changes_of_read_only_peer_are_ignored() {
     assert!(!folder.dir(0).join("b").exists());
     // The read-only peer reports that its changes are ignored.
     assert_eq!(second.process.out.event("read_only")["id"], folder.ids[0]);
-    let (writer, reader) = (folder.dir(0), folder.dir(1));
+    let writer = folder.dir(0);
+    let reader = folder.dir(1);
     sync(&["wait", reader.to_str().unwrap()])
         .expect(1)
         .expect_stderr(&["as read-only: to allow changes, run sync-peer trust"]);
@@ -356,11 +360,17 @@ fn changes_of_read_only_peer_are_ignored() {
 #[test]
 fn mass_deletion_waits_for_confirmation() {
     let folder = Folder::of(2);
-    (0..12).for_each(|file| fs::write(folder.dir(0).join(format!("{file}")), "text").unwrap());
+    for file in 0..12 {
+        fs::write(folder.dir(0).join(format!("{file}")), "text").unwrap();
+    }
     let first = folder.start(0, &[]);
     let mut second = folder.start(1, &[&first]);
     folder.agree("both have all", |tree| tree.len() == 12);
-    at_once(&second, || (0..12).for_each(|file| fs::remove_file(folder.dir(1).join(format!("{file}"))).unwrap()));
+    at_once(&second, || {
+        for file in 0..12 {
+            fs::remove_file(folder.dir(1).join(format!("{file}"))).unwrap();
+        }
+    });
     assert_eq!(second.process.out.event("doubt")["files"], 12);
     second.stop();
     assert_eq!(tree(&folder.dir(0)).len(), 12);
@@ -373,7 +383,9 @@ fn mass_deletion_waits_for_confirmation() {
 #[test]
 fn mass_deletion_can_be_confirmed_while_peer_runs() {
     let folder = Folder::of(2);
-    (0..12).for_each(|file| save(&folder.dir(0), &[(&format!("d/{file}"), "text")]));
+    for file in 0..12 {
+        save(&folder.dir(0), &[(&format!("d/{file}"), "text")]);
+    }
     let (_first, second) = folder.start_two();
     folder.agree("both have all", |tree| tree.len() == 13);
     fs::rename(folder.dir(1).join("d"), folder.home.path().join("gone")).unwrap(); // removes all files in one step
@@ -383,7 +395,9 @@ fn mass_deletion_can_be_confirmed_while_peer_runs() {
     sync(&["wait", b.to_str().unwrap(), "--yes-delete"]).expect(0);
     folder.agree("both have none", BTreeMap::is_empty);
     // A mass deletion can also be confirmed immediately after the files are deleted.
-    (0..12).for_each(|file| save(&b, &[(&format!("e/{file}"), "text")]));
+    for file in 0..12 {
+        save(&b, &[(&format!("e/{file}"), "text")]);
+    }
     folder.agree("both have all", |tree| tree.len() == 13);
     fs::remove_dir_all(b.join("e")).unwrap();
     sync(&["wait", b.to_str().unwrap(), "--yes-delete", "12"]).expect(0);

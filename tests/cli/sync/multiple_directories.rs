@@ -64,7 +64,9 @@ fn one_time_sync_handles_two_directories() {
     let mut command = sync_peer();
     command.arg("once").args(folders.iter().map(|folder| folder.dir(1))).arg("--no-discovery");
     run(command).expect(0);
-    folders.iter().for_each(|folder| folder.agree_on(&[("a", "1")]));
+    for folder in &folders {
+        folder.agree_on(&[("a", "1")]);
+    }
 }
 
 #[test]

@@ -20,7 +20,8 @@ fn swap(root: &Path, one: &str, other: &str) {
 #[test]
 fn swapped_file_names_are_synced() {
     let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     save(&a, &[("a", "1"), ("b", "2"), ("file", "3"), ("dir/x", "4"), ("Case.txt", "5")]);
     let (first, mut second) = folder.start_two();
     folder.agree_on(&[("Case.txt", "5"), ("a", "1"), ("b", "2"), ("dir/x", "4"), ("file", "3")]);
@@ -86,7 +87,8 @@ fn unusual_file_names_are_synced_unchanged() {
         return;
     }
     let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     let long = "x".repeat(255);
     let names: [&[u8]; 14] = [
         "\u{e9}".as_bytes(),   // composed form of é
@@ -162,7 +164,8 @@ fn write_in(directory: &OwnedFd, text: &str) {
 }
 
 fn read_in(directory: &OwnedFd) -> rustix::io::Result<String> {
-    let (file, mut text) = (openat(directory, "file", OFlags::RDONLY, Mode::empty())?, String::new());
+    let file = openat(directory, "file", OFlags::RDONLY, Mode::empty())?;
+    let mut text = String::new();
     File::from(file).read_to_string(&mut text).unwrap();
     Ok(text)
 }
@@ -171,7 +174,8 @@ fn read_in(directory: &OwnedFd) -> rustix::io::Result<String> {
 #[ignore = "slow"]
 fn long_paths_are_synced_up_to_32_kib() {
     let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     let name = "deep".repeat(50);
     write_in(&descend(&a, &name, 30, true).unwrap(), "6000 bytes down");
     let (first, _second) = folder.start_two();

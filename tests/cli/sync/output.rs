@@ -49,13 +49,16 @@ fn json_output_preserves_exact_path_bytes() {
         return;
     }
     let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     let dir = a.to_str().unwrap();
     let names = [&b"new\nline"[..], br"new\nline", b"bad\xff"];
     let all: BTreeSet<_> = names.iter().map(|name| name.to_vec()).collect();
     let path = |name: &[u8]| a.join(OsStr::from_bytes(name));
     let (first, second) = folder.start_two();
-    names.iter().for_each(|name| fs::write(path(name), name).unwrap());
+    for name in &names {
+        fs::write(path(name), name).unwrap();
+    }
     for (server, event) in [(&first, "send"), (&second, "receive")] {
         eventually(&format!("to {event} all"), || {
             let events = server.process.out.events();
@@ -114,7 +117,8 @@ fn one_time_sync_reports_why_connection_failed() {
         command.args(["--timeout", "2s", "--peer", &first.addr.to_string()]);
         command
     };
-    let (refused, unreachable_peer) = (once(), once());
+    let refused = once();
+    let unreachable_peer = once();
     run(refused).expect(5).expect_stderr(&[
         "no peer was reached",
         "the peer rejected the connection",
@@ -129,7 +133,8 @@ fn one_time_sync_reports_why_connection_failed() {
 #[test]
 fn untrust_subcommand_disconnects_peer_immediately() {
     let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     let (first, second) = folder.start_two();
     save(&a, &[("a", "1")]);
     folder.agree_on(&[("a", "1")]);
@@ -205,7 +210,9 @@ fn status_command_shows_whether_sync_is_complete() {
 #[test]
 fn long_list_of_changes_is_summarised() {
     let folder = Folder::of(1);
-    (0..1000).for_each(|file| fs::write(folder.dir(0).join(file.to_string()), "").unwrap());
+    for file in 0..1000 {
+        fs::write(folder.dir(0).join(file.to_string()), "").unwrap();
+    }
     let mut command = sync_peer();
     command.arg("run").arg(folder.dir(0)).args(["--listen", "127.0.0.1:0", "--no-discovery"]);
     let alone = Process::start(command);
@@ -228,7 +235,8 @@ fn peer_id_cannot_be_changed_while_sync_is_running() {
 #[test]
 fn damaged_event_log_can_be_repaired_as_documented() {
     let mut folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     save(&a, &[("a", "1")]);
     let (first, mut second) = folder.start_two();
     folder.agree_on(&[("a", "1")]);

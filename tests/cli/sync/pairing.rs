@@ -169,7 +169,8 @@ fn pair_prepares_new_directories_except_a_home_or_a_nested_one() {
         let id = String::from_utf8(id).unwrap();
         assert!(id.len() > 64 && fs::read_to_string(dir.join(".sync/peers.jsonl")).unwrap().contains(id.trim()));
     }
-    let (missing, empty) = (home.path().join("typo"), home.path().join("mount"));
+    let missing = home.path().join("typo");
+    let empty = home.path().join("mount");
     fs::create_dir(&empty).unwrap();
     for dir in [&missing, &empty] {
         let late = start(dir, &["--listen", "127.0.0.1:0", "--timeout", "10ms"]).wait_with_output().unwrap();

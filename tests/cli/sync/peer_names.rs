@@ -5,7 +5,8 @@ use super::{Folder, save, sync};
 #[test]
 fn commands_accept_name_or_short_id_of_peer() {
     let folder = Folder::of(3);
-    let (dir, ben) = (folder.dir(0), &folder.ids[1]);
+    let dir = folder.dir(0);
+    let ben = &folder.ids[1];
     let dir = dir.to_str().unwrap();
     sync(&["trust", dir, ben, "--name", "ben"]).expect(0);
     save(&folder.dir(0), &[("a", "1")]);

@@ -12,7 +12,8 @@ use crate::common::run;
 #[test]
 fn hangup_termination_and_end_of_once_are_orderly_stops() {
     let folder = Folder::of(2);
-    let (first, boot) = (folder.start(0, &[]), folder.dir(1).join(".sync/boot"));
+    let first = folder.start(0, &[]);
+    let boot = folder.dir(1).join(".sync/boot");
     for (signal, code) in [("HUP", None), ("TERM", Some(0))] {
         let mut second = folder.start(1, &[&first]);
         assert!(boot.exists());
@@ -26,7 +27,9 @@ fn hangup_termination_and_end_of_once_are_orderly_stops() {
 #[test]
 fn backup_that_is_copied_over_the_directory_catches_up() {
     let folder = Folder::of(2);
-    let (a, b, backup) = (folder.dir(0), folder.dir(1), folder.home.path().join("backup"));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
+    let backup = folder.home.path().join("backup");
     let then = SystemTime::UNIX_EPOCH + Duration::from_secs(1_400_000_000);
     save(&a, &[("letter", "old"), ("deleted", "old"), ("photo", "jpeg")]);
     File::open(a.join("photo")).unwrap().set_modified(then).unwrap();
@@ -45,7 +48,8 @@ fn backup_that_is_copied_over_the_directory_catches_up() {
 #[test]
 fn mirror_publishes_nothing_until_it_runs_without_the_option() {
     let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     save(&a, &[("a", "theirs")]);
     let first = folder.start(0, &[]);
     let mirror = || {

@@ -31,7 +31,9 @@ fn by_id(folder: &Folder) -> [usize; 2] {
 
 #[track_caller]
 fn expect_exchange(folder: &Folder, text: &str) {
-    (0..2).for_each(|peer| save(&folder.dir(peer), &[(&format!("{text} {peer}"), text)]));
+    for peer in 0..2 {
+        save(&folder.dir(peer), &[(&format!("{text} {peer}"), text)]);
+    }
     within(RECONNECT_TIMEOUT, text, || {
         (0..2).try_for_each(|peer| fs::metadata(folder.dir(1 - peer).join(format!("{text} {peer}"))).map(drop))
     });
@@ -54,7 +56,9 @@ fn discovered_peers_reconnect_soon_after_either_changes_address() {
         let [smaller, larger] = by_id(&folder);
         let peers = [start(&net, 1, &folder, smaller, &[]), start(&net, 2, &folder, larger, &[])];
         expect_exchange(&folder, "before");
-        hosts.iter().for_each(|host| move_host(&net, *host, &peers[usize::from(*host) - 1]));
+        for host in hosts {
+            move_host(&net, *host, &peers[usize::from(*host) - 1]);
+        }
         expect_exchange(&folder, &format!("after a move of {hosts:?}"));
     }
 }

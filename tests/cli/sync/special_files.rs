@@ -22,7 +22,8 @@ fn set_time(path: &Path, seconds: i64) {
 #[ignore = "slow"]
 fn sparse_and_empty_files_are_preserved() {
     let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     save(&a, &[("empty", "")]);
     let sparse = File::create(a.join("sparse")).unwrap();
     sparse.set_len(300 << 20).unwrap();
@@ -40,7 +41,8 @@ fn sparse_and_empty_files_are_preserved() {
     assert!(blocks < 4 << 20, "{blocks} bytes for a few");
     let blocks = eventually("a hole", || is_there("hole", 1 << 20));
     assert!(blocks < 1 << 20, "{blocks} bytes for nothing");
-    let (mut text, copy) = ([0; 10], File::open(b.join("sparse")).unwrap());
+    let mut text = [0; 10];
+    let copy = File::open(b.join("sparse")).unwrap();
     copy.read_exact_at(&mut text, 200 << 20).unwrap();
     assert_eq!(&text, b"something\0");
     // Overwrite some data with zeros, and write data into a hole.
@@ -59,7 +61,8 @@ fn sparse_and_empty_files_are_preserved() {
 #[test]
 fn edit_is_detected_even_if_size_and_mtime_are_unchanged() {
     let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     const YEAR: i64 = 365 * 86400;
     let times = [("1960", -10 * YEAR), ("1970", 0), ("2100", 130 * YEAR)];
     for (name, time) in times {
@@ -127,7 +130,9 @@ fn reused_inode_is_not_mistaken_for_rename() {
             set_time(&a.join(name), 1_000_000_000);
         }
     };
-    (0..60).for_each(|number| save(&a, &[(&format!("{number}"), "another one")]));
+    for number in 0..60 {
+        save(&a, &[(&format!("{number}"), "another one")]);
+    }
     unpack("1.0");
     let (_first, _second) = folder.start_two();
     let has = |tree: &BTreeMap<String, String>, version: &str| {
@@ -185,7 +190,8 @@ fn fifos_and_sockets_do_not_block_other_files() {
 #[test]
 fn mirror_leaves_fifos_and_lost_and_found_alone() {
     let folder = Folder::of(2);
-    let (source, mirror) = (folder.dir(0), folder.dir(1));
+    let source = folder.dir(0);
+    let mirror = folder.dir(1);
     save(&source, &[("own/lost+found/a", "1")]);
     for name in ["lost+found", "stray"] {
         fs::DirBuilder::new().mode(0o700).create(mirror.join(name)).unwrap();
@@ -201,7 +207,8 @@ fn mirror_leaves_fifos_and_lost_and_found_alone() {
 #[ignore = "slow"]
 fn once_names_the_file_that_changes_during_each_read() {
     let folder = Folder::in_memory(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     let once = || sync(&["once", b.to_str().unwrap(), "--with", a.to_str().unwrap()]);
     fs::write(a.join("db"), vec![1; 64 << 20]).unwrap();
     once().expect(0);
@@ -209,9 +216,9 @@ fn once_names_the_file_that_changes_during_each_read() {
     let db = File::options().write(true).open(a.join("db")).unwrap();
     let result = std::thread::scope(|scope| {
         let once = scope.spawn(once);
-        (0..u64::MAX)
-            .take_while(|_| !once.is_finished())
-            .for_each(|count| db.write_all_at(&count.to_be_bytes(), 0).unwrap());
+        for count in (0..u64::MAX).take_while(|_| !once.is_finished()) {
+            db.write_all_at(&count.to_be_bytes(), 0).unwrap();
+        }
         once.join().unwrap()
     });
     result.expect(1).expect_stderr(&["\n  db: "]);
@@ -221,7 +228,8 @@ fn once_names_the_file_that_changes_during_each_read() {
 #[test]
 fn local_ignore_rules_are_reloaded_on_change() {
     let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     let (_first, second) = folder.start_two();
     second.process.out.event("idle");
     save(&b, &[(".sync/ignore", "*.o\n")]);
@@ -248,7 +256,8 @@ fn nested_state_directory_is_reported_as_not_synced() {
 #[test]
 fn replacing_symlink_with_directory_causes_no_conflict() {
     let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
+    let a = folder.dir(0);
+    let b = folder.dir(1);
     let (first, second) = folder.start_two();
     for round in 0..5 {
         std::os::unix::fs::symlink("elsewhere", a.join("d")).unwrap();

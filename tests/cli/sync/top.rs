@@ -15,7 +15,11 @@ fn top_subcommand_shows_peers_and_conflicts() {
     save(&folder.dir(0), &[("a", "1")]);
     folder.agree_on(&[("a", "1")]);
     let terminal = Terminal::open(folder.home.path());
-    let shows = |words: &[&str]| words.iter().for_each(|word| drop(terminal.wait_for(word)));
+    let shows = |words: &[&str]| {
+        for word in words {
+            terminal.wait_for(word);
+        }
+    };
     terminal.send_keys("sync-peer top peer0\n");
     // `sync-peer top` does not redraw unchanged lines, so wait for the words in the order in which they appear on the screen.
     shows(&["notes", "Peers", "in sync", "Events", "changed", "q closes this view"]);
@@ -83,7 +87,8 @@ fn top_subcommand_prints_plain_lines_without_terminal() {
     let (mut first, _second) = folder.start_two();
     save(&folder.dir(0), &[("a", "1")]);
     folder.agree_on(&[("a", "1")]);
-    let (text, json) = (Process::start(command(false)), Process::start(command(true)));
+    let text = Process::start(command(false));
+    let json = Process::start(command(true));
     text.out.line_with("changed here: a, 1 byte");
     assert_eq!(json.out.event("send")["path"], "a");
     save(&folder.dir(1), &[("b", "22")]);

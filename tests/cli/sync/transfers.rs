@@ -1,18 +1,17 @@
 //! Tests of large directories, and of the bytes on the wire.
 
 use std::fs::{self, Permissions};
-use std::io;
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
-use std::thread;
+use std::{io, thread};
 
 use super::{Folder, save, sync, tree};
 use crate::common::{Server, run};
 
 fn fill(folder: &Folder, directory: &str, files: usize) {
-    (0..files).for_each(|n| {
+    for n in 0..files {
         save(&folder.dir(0), &[(&format!("{directory}/{}/{n}", n / 50), &format!("line {n:4}\n").repeat(300))]);
-    });
+    }
 }
 
 fn wait(folder: &Folder) {
@@ -25,11 +24,14 @@ fn sent_bytes(options: &[&str]) -> u64 {
     fill(&folder, "d", 100);
     let mut command = folder.command(0, &[], "run");
     command.args(options);
-    let (sender, relay) = (Server::start(command), TcpListener::bind("127.0.0.1:0").unwrap());
-    let (mut once, addr) = (folder.command(1, &[], "once"), sender.addr);
+    let sender = Server::start(command);
+    let relay = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut once = folder.command(1, &[], "once");
+    let addr = sender.addr;
     once.args(["--peer", &relay.local_addr().unwrap().to_string()]);
     let relay = thread::spawn(move || {
-        let (receiver, sender) = (relay.accept().unwrap().0, TcpStream::connect(addr).unwrap());
+        let receiver = relay.accept().unwrap().0;
+        let sender = TcpStream::connect(addr).unwrap();
         let mut counted = io::Read::take(&sender, u64::MAX);
         thread::scope(|scope| {
             scope.spawn(|| (io::copy(&mut &receiver, &mut &sender), sender.shutdown(Shutdown::Both)));

@@ -168,7 +168,8 @@ fn wrong_number_in_documented_output_is_detected() {
     let page = steps("    $ netsim raft --seeds 0..200\n    3022 leaders in 0.9 s\n");
     let differences = |printed| differences(&page, printed, &compile_patterns(&[]));
     assert_eq!(differences("3022 leaders in 1.4 s\n"), (vec![], vec![]));
-    let (shown, printed) = ("3022 leaders in # s".to_owned(), "2229 leaders in # s".to_owned());
+    let shown = "3022 leaders in # s".to_owned();
+    let printed = "2229 leaders in # s".to_owned();
     assert_eq!(differences("2229 leaders in 0.9 s\n"), (vec![shown], vec![printed]));
 }
 

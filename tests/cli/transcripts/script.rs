@@ -83,7 +83,9 @@ pub(super) fn steps(page: &str) -> Vec<Step> {
         if let Some(command) = line.strip_prefix("$ ") {
             is_transcript = true;
             steps.push(Step { command: command.to_owned(), shown: Vec::new() });
-        } else if let Some(step) = steps.last_mut().filter(|_| is_transcript) {
+        } else if let Some(step) = steps.last_mut()
+            && is_transcript
+        {
             if step.command.contains("<<'END'") && !step.command.ends_with("\nEND") {
                 step.command.extend(["\n", line]);
             } else {

@@ -15,7 +15,8 @@ use crate::common::{Process, Server, eventually, udp_listen};
 fn packets(capture: &[u8]) -> Vec<(u32, u32, Vec<u8>)> {
     let field = |at: usize| u32::from_le_bytes(capture[at..at + 4].try_into().unwrap());
     assert_eq!((field(0), field(20)), (0xa1b2_3c4d, 101), "nanoseconds, and packets that begin with IP");
-    let (mut packets, mut at) = (Vec::new(), 24);
+    let mut packets = Vec::new();
+    let mut at = 24;
     while at < capture.len() {
         let end = at + 16 + field(at + 8) as usize;
         packets.push((field(at), field(at + 4), capture[at + 16..end].to_vec()));
@@ -164,7 +165,8 @@ fn packets_can_be_appended_to_existing_pcap_file() {
 #[test]
 fn incomplete_pcap_record_is_removed_before_appending() {
     let dir = tempfile::tempdir().unwrap();
-    let (pcap, out) = (dir.path().join("packets.pcap"), dir.path().join("lines"));
+    let pcap = dir.path().join("packets.pcap");
+    let out = dir.path().join("lines");
     let receive = |text: &str| {
         let mut server = listener(&["--pcap", pcap.to_str().unwrap(), "--out", out.to_str().unwrap(), "--append"]);
         send(&[&server.addr.to_string(), text]).expect(0);

@@ -167,7 +167,7 @@ fn listener_prints_statistics_while_running() {
     client.send_to(b"one", server.addr).unwrap();
     eventually("an interval that counts the packet", || {
         let intervals = events(&server.process, "interval");
-        intervals.last().is_some_and(|last| last["packets"] == 1).then_some(()).ok_or(format!("{intervals:?}"))
+        intervals.last().is_some_and(|last| last["packets"] == 1).ok_or(format!("{intervals:?}"))
     });
     let (process, _) = text_listener(&["--stats", "20ms"]);
     process.err.line_with(&without_drops("0 packets, 0 bytes"));

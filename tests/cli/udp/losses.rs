@@ -1,10 +1,12 @@
 //! Tests that `udp-listen` counts dropped datagrams.
 
+use std::time::Duration;
+
+use netbelt_udp::stamp::Stamp;
+
 use super::{BURST, client, listener, pause, send, stop_listener};
 use crate::common::system::has_linux;
 use crate::common::{Process, udp_listen};
-use netbelt_udp::stamp::Stamp;
-use std::time::Duration;
 
 #[test]
 fn every_datagram_is_counted_as_received_or_dropped() {

@@ -66,7 +66,7 @@ fn next_datagram(socket: &UdpSocket) -> Vec<u8> {
 
 fn pause(process: &Process) {
     process.signal("STOP");
-    eventually("the stop", || (process_state(process.pid()) == Some('T')).then_some(()).ok_or("it runs"));
+    eventually("the stop", || (process_state(process.pid()) == Some('T')).ok_or("it runs"));
 }
 
 /// Returns the events of type `name` that the process has printed.

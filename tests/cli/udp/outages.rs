@@ -57,7 +57,7 @@ fn listener_counts_datagrams_of_link_outage_as_lost() {
     set_link("up");
     let received = || server.process.out.events().len();
     let before = received();
-    eventually("more datagrams", || (received() > before + 10).then_some(()).ok_or("none"));
+    eventually("more datagrams", || (received() > before + 10).ok_or("none"));
     sender.signal("INT");
     sender.wait_for_exit();
     let run = &stop_listener(&mut server)["runs"][0];

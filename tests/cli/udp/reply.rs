@@ -100,7 +100,8 @@ fn reply_rate_is_limited_per_source() {
         return;
     }
     let mut server = listener(&["--reply", "echo", "--reply-rate", "5", "--quiet"]);
-    let (flood, other) = (client("127.0.0.1:0"), client("127.0.0.2:0"));
+    let flood = client("127.0.0.1:0");
+    let other = client("127.0.0.2:0");
     for _ in 0..BURST {
         flood.send_to(b"again", server.addr).unwrap();
     }
@@ -126,7 +127,8 @@ fn default_reply_rate_spares_loopback() {
 #[test]
 fn quiet_listener_names_reply_rate_for_another_machine() {
     let Some(net) = Net::of(2, &[]) else { return };
-    let (mut listen, mut ask) = (udp_listen(), udp_send());
+    let mut listen = udp_listen();
+    let mut ask = udp_send();
     listen.args(["10.99.0.2:9000", "--reply", "echo", "--quiet"]);
     let mut server = Process::start(net.on(2, &listen));
     server.out.line_with("ready on");

@@ -21,7 +21,8 @@ fn request(options: &str) -> (Process, UdpSocket, SocketAddr) {
 
 #[test]
 fn file_or_stdin_is_sent_as_one_datagram() {
-    let (receiver, file) = (client("127.0.0.1:0"), tempfile::NamedTempFile::new().unwrap());
+    let receiver = client("127.0.0.1:0");
+    let file = tempfile::NamedTempFile::new().unwrap();
     let addr = receiver.local_addr().unwrap().to_string();
     let from_stdin = |options: &[&str], bytes: &[u8]| {
         let mut command = udp_send();
@@ -113,7 +114,10 @@ fn reply_ends_the_wait_for_an_error() {
 
 #[test]
 fn closed_port_is_reported_after_a_round_trip() {
-    let Some(net) = Net::of(2, &[]).filter(|_| has(&["tc"])) else { return };
+    let Some(net) = Net::of(2, &[]) else { return };
+    if !has(&["tc"]) {
+        return;
+    }
     // The queue delays the second fragment of the datagram, by about 3 ms in the first case and 300 ms in the second.
     for (rate, options) in [("4mbit", &[][..]), ("40kbit", &["--wait-error", "1m"])] {
         let mut tc = Command::new("tc");
@@ -137,9 +141,12 @@ fn summary_stays_out_of_raw_replies() {
 
 #[test]
 fn datagram_dropped_by_own_queue_is_reported() {
-    let Some(net) = Net::of(1, &[]).filter(|_| has(&["tc"]) && has_linux("the count of dropped datagrams")) else {
+    let Some(net) = Net::of(1, &[]) else {
         return;
     };
+    if !has(&["tc"]) || !has_linux("the count of dropped datagrams") {
+        return;
+    }
     if run(net.on(1, Command::new("tc").args("qdisc add dev lo root pfifo limit 0".split(' ')))).code != Some(0) {
         return crate::common::skip("a kernel that knows pfifo");
     }

@@ -62,7 +62,8 @@ fn oversized_datagram_is_rejected_if_fragmentation_is_off() {
             command.arg(to).args(arguments);
             run(net.on(1, &command))
         };
-        let (fits, too_long) = (longest.to_string(), (longest + 1).to_string());
+        let fits = longest.to_string();
+        let too_long = (longest + 1).to_string();
         send(&["--size", &fits, "--df"]).expect(0);
         send(&["--size", &too_long]).expect(0);
         for count in ["1", "100"] {

@@ -39,7 +39,8 @@ fn relay(
     ends: usize,
     mut select: impl FnMut(u64) -> Vec<u64> + Send + 'static,
 ) -> (String, JoinHandle<()>) {
-    let (inside, outside) = (client("127.0.0.1:0"), client("127.0.0.1:0"));
+    let inside = client("127.0.0.1:0");
+    let outside = client("127.0.0.1:0");
     let addr = inside.local_addr().unwrap().to_string();
     let pass = move || {
         let mut datagrams = vec![Vec::new()];
@@ -272,7 +273,8 @@ fn jitter_matches_rfc_3550_formula() {
         client.send_to(&stamp(5, number, since(number)), server.addr).unwrap();
     }
     let summary = stop_listener(&mut server);
-    let (mut jitter, mut before) = (0.0, None);
+    let mut jitter = 0.0;
+    let mut before = None;
     for packet in events(&server.process, "packet") {
         assert_eq!(packet["run"], "0000000000000005");
         let arrived = humantime::parse_rfc3339(packet["ts"].as_str().unwrap()).unwrap();

@@ -36,8 +36,10 @@ impl Events {
 fn raft_node_gives_the_reason_for_each_change_of_role() {
     let mut cluster = Cluster::of_three();
     let first = cluster.leader();
-    let (second, third) = ((first + 1) % 3, (first + 2) % 3);
-    let (mut at_first, mut at_second) = (Events::open(cluster.addr(first)), Events::open(cluster.addr(second)));
+    let second = (first + 1) % 3;
+    let third = (first + 2) % 3;
+    let mut at_first = Events::open(cluster.addr(first));
+    let mut at_second = Events::open(cluster.addr(second));
     let mut transfer = raft_ctl();
     transfer.args(["--nodes", &cluster.addr(first).to_string(), "transfer", &Cluster::id(second)]);
     run(transfer).expect(0);
@@ -82,7 +84,8 @@ fn bully_elect_gives_the_reason_for_a_failed_check() {
 
 #[test]
 fn status_shows_age_of_leadership_and_last_fsync() {
-    let (raft, replicas) = (Cluster::of_three(), Replicas::of_three(&[]));
+    let raft = Cluster::of_three();
+    let replicas = Replicas::of_three(&[]);
     for addr in [raft.addr(raft.leader()), replicas.addr(replicas.put_at_leader("key", "1"))] {
         eventually("a leader that has led for a while", || {
             let status = status(addr).unwrap();

@@ -1,11 +1,11 @@
 //! A fake node with a fixed status, whose event stream the test writes.
 
-use netbelt_os::lock::Mutex;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 
+use netbelt_os::lock::Mutex;
 use serde_json::{Value, json};
 
 use crate::common::WAIT_TIMEOUT;
@@ -30,7 +30,9 @@ impl FakeNode {
         let requests = Arc::clone(&node.requests);
         std::thread::spawn(move || {
             for stream in listener.incoming().map_while(Result::ok) {
-                let (status, requests, sender) = (status.clone(), Arc::clone(&requests), sender.clone());
+                let status = status.clone();
+                let requests = Arc::clone(&requests);
+                let sender = sender.clone();
                 std::thread::spawn(move || serve(stream, &status, &requests, &sender));
             }
         });

@@ -29,7 +29,8 @@ fn run_for(world: &mut World<Replica>, time: Duration) {
 
 fn started(config: &Config) -> World<Replica> {
     let ids: Vec<_> = (1..=config.nodes()).map(NodeId::numbered).collect();
-    let (config, all) = (config.clone(), ids.clone());
+    let config = config.clone();
+    let all = ids.clone();
     let spawn = move |id, seed, records| {
         let peers = all.iter().copied().filter(|peer| *peer != id).collect();
         Replica::recover(Config { id, seed, peers, ..config.clone() }, records).unwrap()
@@ -66,7 +67,7 @@ fn survives(config: &Config, crashes: Crashes, count: usize) -> bool {
     let mut world = started(config);
     for number in 1..=count {
         let is_last = number == count;
-        crash(&mut world, crashes == Crashes::EachNewLeader || is_last && crashes != Crashes::Followers);
+        crash(&mut world, crashes == Crashes::EachNewLeader || (is_last && crashes != Crashes::Followers));
         if is_last || crashes != Crashes::LeaderAndFollowersAtOnce {
             run_for(&mut world, SETTLING_TIME);
         }
@@ -117,7 +118,9 @@ fn five_replicas_survive_exactly_the_shown_failures() {
 #[ignore = "slow"]
 fn replicas_of_each_size_survive_exactly_the_shown_failures() {
     for nodes in 1..=6 {
-        (0..nodes).for_each(|min_replicas| check_rules_and_modes(nodes, min_replicas));
+        for min_replicas in 0..nodes {
+            check_rules_and_modes(nodes, min_replicas);
+        }
     }
 }
 

@@ -101,7 +101,9 @@ fn texts_from_a_node_stay_text() {
 /// Sends `count` events, and waits until the page shows a later event.
 fn flood(stream: &mut TcpStream, count: usize, browser: &mut Browser) {
     let thousand = "data: {\"event\":\"peer_up\",\"peer\":\"n2\"}\n\n".repeat(1000);
-    (0..count / 1000).for_each(|_| stream.write_all(thousand.as_bytes()).unwrap());
+    for _ in 0..count / 1000 {
+        stream.write_all(thousand.as_bytes()).unwrap();
+    }
     eventually("the end of the flood", || {
         write!(stream, "data: {{\"event\":\"peer_down\",\"peer\":\"after-{count}\"}}\n\n").unwrap();
         if browser.text("#events").contains(&format!("after-{count}")) { Ok(()) } else { Err("not shown") }

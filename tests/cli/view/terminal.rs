@@ -42,7 +42,8 @@ fn view_names_the_second_leader_of_a_split_brain() {
 
 #[test]
 fn address_has_the_default_of_raft_ctl() {
-    let (node, mut command) = (FakeNode::start("n7", "none"), belt_view());
+    let node = FakeNode::start("n7", "none");
+    let mut command = belt_view();
     command.arg("--once").env("RAFT_NODES", node.addr.to_string());
     assert!(run(command).expect(0).stdout.starts_with("n7 leads"));
     assert!(run(view(node.addr, &["--help"])).expect(0).stdout.contains("[default: 127.0.0.1:7001]"));

@@ -3,7 +3,6 @@
 //! A name has at most one look-up in flight, on a thread of its own. The look-up outlives its callers, so a caller that gives up finds the
 //! result at its next attempt.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -11,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dns_lookup::{AddrInfoHints, LookupError, LookupErrorKind, SockType};
+use netbelt_os::lock::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -96,7 +96,8 @@ impl Names {
             is_due
         });
         if is_due {
-            let (host, shared) = (host.to_owned(), name.clone());
+            let host = host.to_owned();
+            let shared = name.clone();
             let started = threads::spawn("look-up", move || {
                 let result = ask(&host);
                 shared.send_modify(|name| name.end_look_up(result));
@@ -114,7 +115,10 @@ impl Name {
         self.in_flight = None;
         match result {
             Ok(addrs) => self.found = Some((addrs, Instant::now())),
-            Err(Miss::Unknown(error)) => (self.found, self.error) = (None, Some(error.into())),
+            Err(Miss::Unknown(error)) => {
+                self.found = None;
+                self.error = Some(error.into());
+            }
             Err(Miss::Unanswered(error)) => self.error = Some(error.into()),
         }
     }
@@ -143,7 +147,8 @@ mod tests {
 
     /// Returns names that have an outdated address for the host `a`.
     fn remembering(addrs: Vec<SocketAddr>) -> Names {
-        let (names, found) = (Names::new(), Some((addrs, Instant::now() - FRESH)));
+        let names = Names::new();
+        let found = Some((addrs, Instant::now() - FRESH));
         names.0.lock().insert("a".to_owned(), watch::Sender::new(Name { found, ..Name::default() }));
         names
     }
@@ -156,7 +161,8 @@ mod tests {
 
     #[tokio::test]
     async fn slow_look_up_runs_once_and_serves_later_callers() {
-        let (names, (answer, answered)) = (Names::new(), mpsc::channel());
+        let names = Names::new();
+        let (answer, answered) = mpsc::channel();
         let first = names.addresses("a", move |_| Ok(answered.recv().unwrap()));
         assert!(tokio::time::timeout(Duration::ZERO, first).await.is_err());
         let second = names.addresses("a", |_| Ok(at(2)));
@@ -166,7 +172,8 @@ mod tests {
 
     #[tokio::test]
     async fn last_address_serves_until_slow_look_up_replaces_it() {
-        let (names, (answer, answered)) = (remembering(at(1)), mpsc::channel());
+        let names = remembering(at(1));
+        let (answer, answered) = mpsc::channel();
         assert_eq!(names.addresses("a", move |_| Ok(answered.recv().unwrap())).await.unwrap(), at(1));
         answer.send(at(2)).unwrap();
         wait_for_look_up(&names).await;

@@ -3,9 +3,8 @@
 use std::process::Command;
 use std::{fs, io};
 
-use sha2::{Digest, Sha256};
-
 use netbelt_wire::hex;
+use sha2::{Digest, Sha256};
 
 /// This program's executable, for copying to the hosts.
 #[derive(Debug)]

@@ -173,7 +173,8 @@ impl Login {
     }
 
     fn no_agent(&self, exit: Exit) -> Error {
-        let (name, is_copy) = (self.agent.name, matches!(self.program, Program::Brought(_)));
+        let name = self.agent.name;
+        let is_copy = matches!(self.program, Program::Brought(_));
         let no_agent = |missing| Error::NoAgent { host: self.host.clone(), missing };
         match (exit.code, &self.program) {
             (Some(NOT_FOUND), Program::Installed) => no_agent(format!("{name} in its PATH")),
@@ -188,7 +189,8 @@ impl Login {
     }
 
     pub fn failure(&self, Exit { code, message, is_refused, .. }: Exit, what: &str, is_copy: bool) -> Error {
-        let (host, why) = (self.host.clone(), message.unwrap_or_else(|| ReadError::Closed.to_string()));
+        let host = self.host.clone();
+        let why = message.unwrap_or_else(|| ReadError::Closed.to_string());
         match code {
             Some(SSH_FAILED) | None => Error::Unreachable { host, why, is_refused },
             Some(_) => Error::Failed { what: what.to_owned(), host, why, is_copy },

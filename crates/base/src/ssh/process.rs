@@ -1,11 +1,11 @@
 //! Runs an ssh process with pipes for stdin, stdout and stderr.
 
-use netbelt_os::lock::Mutex;
 use std::io;
 use std::process::{Child, Command};
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_os::lock::Mutex;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::task::JoinHandle;
@@ -88,7 +88,9 @@ impl Ssh {
     /// Starts an agent on this machine, without ssh. Like a remote agent, it is never killed, but must exit at the end of its input.
     pub fn local(mut command: Command, on_stderr: Option<OnStderr>) -> io::Result<Self> {
         let (input, output, errors) = files::opening(|| {
-            let ((stdin, input), (output, stdout), (errors, stderr)) = (io::pipe()?, io::pipe()?, io::pipe()?);
+            let (stdin, input) = io::pipe()?;
+            let (output, stdout) = io::pipe()?;
+            let (errors, stderr) = io::pipe()?;
             command.stdin(stdin).stdout(stdout).stderr(stderr);
             let receiver = |end: io::PipeReader| pipe::Receiver::from_owned_fd(files::keep(end.into()));
             io::Result::Ok((
@@ -135,7 +137,8 @@ impl Output {
     /// Reads a line. Times out after `max_missed` seconds without data. A suspension of this process (Ctrl-Z) counts as one second,
     /// however long it lasts.
     pub async fn line(&mut self, max_missed: u64) -> Result<Vec<u8>, ReadError> {
-        let (mut line, mut missed) = (Vec::new(), 0);
+        let mut line = Vec::new();
+        let mut missed = 0;
         while !line.ends_with(b"\n") {
             let data = match timeout(Duration::from_secs(1), self.0.fill_buf()).await {
                 Ok(Ok([]) | Err(_)) => return Err(ReadError::Closed),

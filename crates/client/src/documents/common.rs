@@ -1,7 +1,8 @@
 //! The reader of all documents, and the parts that they share.
 
 use netbelt_wire::node_id::NodeId;
-use serde::de::{DeserializeOwned, value::MapDeserializer};
+use serde::de::DeserializeOwned;
+use serde::de::value::MapDeserializer;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 

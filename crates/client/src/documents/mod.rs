@@ -8,4 +8,8 @@ mod events;
 mod raft;
 mod replica;
 
-pub use {bully::*, common::*, events::*, raft::*, replica::*};
+pub use bully::*;
+pub use common::*;
+pub use events::*;
+pub use raft::*;
+pub use replica::*;

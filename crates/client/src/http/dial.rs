@@ -5,6 +5,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_base::tcp;
+use netbelt_wire::defaults::{CLIENT_STALL, CONNECT_TIMEOUT};
+use netbelt_wire::node_id::NodeId;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -14,9 +17,6 @@ use tokio_util::either::Either;
 
 use super::socket::{host_header, prepare};
 use crate::tls::{self, Certified, ForeignCertificate, Keyring, TrustedKey, key_list};
-use netbelt_base::tcp;
-use netbelt_wire::defaults::{CLIENT_STALL, CONNECT_TIMEOUT};
-use netbelt_wire::node_id::NodeId;
 
 /// A TLS handshake takes one round trip, and TCP needs further ones to replace lost packets.
 const HANDSHAKE_ROUND_TRIPS: u32 = 6;
@@ -89,7 +89,8 @@ async fn secure(plain: Dialled, addr: &str, stall: Duration, keys: Option<&Keyri
 async fn open(addr: &str, stall: Duration) -> io::Result<Dialled> {
     let stream = tcp::dial(addr).await?;
     prepare(&stream, stall);
-    let (ends, host) = (stream.local_addr().ok().zip(stream.peer_addr().ok()), host_header(&stream, addr));
+    let ends = stream.local_addr().ok().zip(stream.peer_addr().ok());
+    let host = host_header(&stream, addr);
     Ok(Dialled { stream: Either::Left(stream), ends, host, authorization: None, node: None, key: None })
 }
 
@@ -101,7 +102,8 @@ async fn encrypt(plain: Dialled, keyring: &Keyring) -> io::Result<Dialled> {
     let (node, token) = leaf
         .and_then(|leaf| tls::node_name(leaf).zip(keyring.token_for(leaf)))
         .ok_or_else(|| io::Error::other(KeyMismatch("its certificate names no node. Check the address".to_owned())))?;
-    let (authorization, key) = (Some(format!("Bearer {token}")), leaf.and_then(|leaf| keyring.signer_of(leaf)));
+    let authorization = Some(format!("Bearer {token}"));
+    let key = leaf.and_then(|leaf| keyring.signer_of(leaf));
     Ok(Dialled { stream: Either::Right(Box::new(stream)), authorization, node: Some(node), key, ..plain })
 }
 

@@ -2,12 +2,13 @@
 //!
 //! A request owns its connection, and returns it only after a complete response. So a request that is cancelled or times out closes it.
 
-use netbelt_os::lock::Mutex;
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use netbelt_os::lock::Mutex;
+use netbelt_wire::defaults::CLIENT_STALL;
 use tokio::runtime::{Handle, Id};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -15,7 +16,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::connection::{ClientError, Reusable};
 use crate::queue::MAX_IN_FLIGHT;
 use crate::tls::Keyring;
-use netbelt_wire::defaults::CLIENT_STALL;
 
 /// Number of idle connections to one node that outlast [`Limits::recent`].
 pub(crate) const SPARE_CONNECTIONS: usize = 4;

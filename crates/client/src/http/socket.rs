@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
+use netbelt_base::address;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
-
-use netbelt_base::address;
 
 /// TCP keep-alive interval, which determines how soon a dead peer is detected.
 pub const KEEP_ALIVE: Duration = Duration::from_secs(10);

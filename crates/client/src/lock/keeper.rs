@@ -34,14 +34,16 @@ impl Keeper {
     pub(super) async fn grant(client: &Client, ttl: Duration) -> Result<Self, Error> {
         let sent = Instant::now();
         let lease = client.grant(ttl).await?.id;
-        let (expiry, mut tasks) = (watch::Sender::new(Some(sent + ttl)), JoinSet::new());
+        let expiry = watch::Sender::new(Some(sent + ttl));
+        let mut tasks = JoinSet::new();
         tasks.spawn(keep_alive(client.clone(), lease, ttl, expiry.clone()));
         Ok(Self { client: client.clone(), lease, ttl, expiry, tasks })
     }
 
     /// Also treats the lock as lost once `key` is deleted.
     pub(super) fn require(&mut self, key: String) {
-        let (client, expiry) = (Client { stale: false, ..self.client.clone() }, self.expiry.clone());
+        let client = Client { stale: false, ..self.client.clone() };
+        let expiry = self.expiry.clone();
         let pause = self.ttl / KEEP_ALIVES_PER_TTL;
         let request = Request::on_key(Method::GET, &key).in_queue(Queue::Leases);
         self.tasks.spawn(async move {
@@ -68,7 +70,8 @@ impl Keeper {
 impl Drop for Keeper {
     fn drop(&mut self) {
         if let (false, Ok(runtime)) = (self.tasks.is_empty(), Handle::try_current()) {
-            let (client, lease) = (self.client.clone(), self.lease);
+            let client = self.client.clone();
+            let lease = self.lease;
             runtime.spawn(async move { client.revoke(lease).await });
         }
     }
@@ -78,16 +81,19 @@ async fn keep_alive(client: Client, lease: LeaseId, ttl: Duration, expiry: watch
     let timeout = ttl.min(client.timeout);
     let request =
         Request::new(Method::POST, format!("/leases/{lease}/keep-alive?{}", timeout_parameter(timeout))).for_lock();
-    let (mut attempts, mut ticks) = (JoinSet::new(), interval(ttl / ATTEMPTS_PER_TTL));
+    let mut attempts = JoinSet::new();
+    let mut ticks = interval(ttl / ATTEMPTS_PER_TTL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut next_node = client.preferred.load(Ordering::Relaxed);
     while let Some(ends) = { *expiry.borrow() } {
         tokio::select! {
             _ = ticks.tick() => {
-                let (node, sent) = (next_node, Instant::now());
+                let node = next_node;
+                let sent = Instant::now();
                 if sent + ttl >= ends + ttl / KEEP_ALIVES_PER_TTL {
                     next_node = (node + 1) % client.nodes.len();
-                    let (client, request) = (client.clone(), request.clone());
+                    let client = client.clone();
+                    let request = request.clone();
                     attempts.spawn(async move { (node, sent, client.ask(&client.nodes[node], &request, timeout).await) });
                 }
             }

@@ -7,6 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::{Method, StatusCode};
+use keeper::Keeper;
+use netbelt_base::backoff::Backoff;
+use netbelt_wire::defaults::{MAX_REQUEST_TIMEOUT, RECONNECT};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -15,9 +18,6 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::binary::{field, optional_bytes, with_bytes};
 use crate::request::{ANSWER_MARGIN, Request, encoded, parse, timeout_parameter};
 use crate::{Client, Error, LeaseId};
-use keeper::Keeper;
-use netbelt_base::backoff::Backoff;
-use netbelt_wire::defaults::{MAX_REQUEST_TIMEOUT, RECONNECT};
 
 /// The settings of [`Client::lock_with`].
 #[derive(Clone, Debug)]
@@ -61,7 +61,9 @@ impl TryFrom<Value> for Contender {
     type Error = String;
 
     fn try_from(json: Value) -> Result<Self, String> {
-        let (key, token, lease) = (field(&json, "key")?, field(&json, "token")?, field(&json, "lease")?);
+        let key = field(&json, "key")?;
+        let token = field(&json, "token")?;
+        let lease = field(&json, "lease")?;
         Ok(Self { key, token, lease, value: optional_bytes(&json, "value")? })
     }
 }
@@ -190,11 +192,14 @@ impl Client {
         keeper: &mut Option<Keeper>,
         mut on_wait: impl FnMut(&str),
     ) -> Result<Option<Contender>, Error> {
-        let (start, ttl) = (Instant::now(), options.ttl.max(LockOptions::MIN_TTL));
+        let start = Instant::now();
+        let ttl = options.ttl.max(LockOptions::MIN_TTL);
         let left = || options.wait.map_or(Duration::MAX, |wait| wait.saturating_sub(start.elapsed()));
         // Short requests limit how long a silent node can hide that the lock is ours.
         let longest = self.timeout.min(ttl / 2).min(MAX_REQUEST_TIMEOUT);
-        let (mut wait, mut failures, mut backoff) = (Duration::ZERO, 0, Backoff::new(RECONNECT));
+        let mut wait = Duration::ZERO;
+        let mut failures = 0;
+        let mut backoff = Backoff::new(RECONNECT);
         *keeper = Some(Keeper::grant(self, ttl).await?);
         loop {
             let step = async {
@@ -209,13 +214,14 @@ impl Client {
                 Ok(Turn::Behind(_)) if left().is_zero() => return Ok(None),
                 Ok(Turn::Behind(previous)) => {
                     on_wait(&previous);
-                    (wait, failures) = (longest, 0);
+                    wait = longest;
+                    failures = 0;
                     backoff.reset();
                 }
                 Err(error) => {
                     let has_ended = matches!(error, Error::NoLease(_));
                     failures += 1;
-                    if !(has_ended || error.is_temporary()) || left().is_zero() && failures > self.nodes.len() {
+                    if !(has_ended || error.is_temporary()) || (left().is_zero() && failures > self.nodes.len()) {
                         return Err(error);
                     }
                     if has_ended {

@@ -1,5 +1,6 @@
 //! More requests than a client may have in flight.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use crate::{Client, Error, LockOptions};
 
 /// Fills the general queue with reads that get no response.
 async fn saturate(mock: &Mock) -> (Client, JoinSet<()>) {
-    let (client, mut tasks) = (Client { timeout: 100 * PATIENCE, ..mock.client() }, JoinSet::new());
+    let client = Client { timeout: 100 * PATIENCE, ..mock.client() };
+    let mut tasks = JoinSet::new();
     mock.script((0..MAX_IN_FLIGHT).map(|_| Act::Delay));
     for client in vec![client.clone(); MAX_IN_FLIGHT] {
         tasks.spawn(async move { drop(client.get("slow").await) });
@@ -47,7 +49,8 @@ async fn full_queue_delays_no_lease_lock_or_status() {
 
 #[tokio::test]
 async fn request_that_gets_its_slot_after_half_of_its_time_is_not_sent() {
-    let (queues, mut held) = (Queues::default(), Vec::new());
+    let queues = Queues::default();
+    let mut held = Vec::new();
     for _ in 0..MAX_IN_FLIGHT {
         held.push(queues.slot(Queue::General, PATIENCE).await.unwrap());
     }
@@ -59,12 +62,13 @@ async fn request_that_gets_its_slot_after_half_of_its_time_is_not_sent() {
     }
     tokio::time::sleep(Duration::from_millis(201)).await;
     held.clear();
-    assert!(matches!(late.await, Err(Error::Unavailable(_))));
+    assert_matches!(late.await, Err(Error::Unavailable(_)));
 }
 
 #[tokio::test]
 async fn burst_of_writes_succeeds_with_a_bounded_number_of_names() {
-    let (mock, mut tasks) = (Mock::start(), JoinSet::new());
+    let mock = Mock::start();
+    let mut tasks = JoinSet::new();
     for client in vec![Client { timeout: 10 * PATIENCE, ..mock.client() }; 3000] {
         tasks.spawn(async move { client.put("a", "").await.map(drop).unwrap() });
     }
@@ -84,5 +88,5 @@ async fn health_counts_the_handshake_towards_its_timeout() {
     let client =
         Client { status_timeout: Duration::from_millis(20), keyring: Some(keyring.into()), ..Client::new([&addr]) };
     let error = timeout(PATIENCE, client.health(&addr)).await.unwrap().unwrap_err();
-    assert!(matches!(error, Error::Silent(..)), "{error}");
+    assert_matches!(error, Error::Silent(..), "{error}");
 }

@@ -33,13 +33,15 @@ async fn large_request_outlasts_its_timeout_only_at_a_live_node() {
 
 #[tokio::test]
 async fn watch_leaves_node_that_ignores_its_probe() {
-    let (mock, other) = (Mock::start(), Mock::start());
+    let mock = Mock::start();
+    let other = Mock::start();
     mock.script((0..10).map(|_| Act::Stall));
     other.script([Act::Stall]);
     let mut client = Client { timeout: Duration::from_secs(1), ..mock.client() };
     client.nodes.push(other.addr.clone());
     let mut watch = client.watch("a", None).await.unwrap();
-    (watch.probe_after, watch.idle_timeout) = (Duration::from_millis(50), 2 * PATIENCE);
+    watch.probe_after = Duration::from_millis(50);
+    watch.idle_timeout = 2 * PATIENCE;
     let start = Instant::now();
     while other.connections() == 0 {
         assert!(start.elapsed() < PATIENCE, "the watch stays at the silent node");

@@ -1,6 +1,5 @@
 //! A node that counts its connections and follows a script. It runs on threads, so it does not depend on a test's runtime.
 
-use netbelt_os::lock::{Condvar, Mutex};
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -8,6 +7,7 @@ use std::sync::{Arc, MutexGuard};
 use std::thread;
 use std::time::Duration;
 
+use netbelt_os::lock::{Condvar, Mutex};
 use rustls::{ServerConnection, StreamOwned};
 use serde_json::json;
 use socket2::SockRef;
@@ -76,7 +76,8 @@ impl Mock {
                     break;
                 }
                 own.state().sockets.push(socket.try_clone().unwrap());
-                let (own, tls) = (own.clone(), tls.clone());
+                let own = own.clone();
+                let tls = tls.clone();
                 thread::spawn(move || {
                     let _ = match tls {
                         Some(tls) => own.serve(StreamOwned::new(ServerConnection::new(tls).unwrap(), &socket)),
@@ -135,7 +136,9 @@ impl Mock {
 
     /// Closes all connections, as a restart does.
     pub(super) fn restart(&self) {
-        self.state().sockets.iter().for_each(|socket| drop(socket.shutdown(Shutdown::Both)));
+        for socket in &self.state().sockets {
+            let _ = socket.shutdown(Shutdown::Both);
+        }
         self.block_until(|state| state.closed == state.sockets.len());
     }
 
@@ -157,7 +160,8 @@ impl Mock {
     }
 
     fn serve(&self, stream: impl Read + Write) -> io::Result<()> {
-        let (mut stream, mut unsent) = (BufReader::new(stream), Vec::new());
+        let mut stream = BufReader::new(stream);
+        let mut unsent = Vec::new();
         loop {
             let mut head = String::new();
             while stream.read_line(&mut head)? > 2 {}

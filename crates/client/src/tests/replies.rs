@@ -1,6 +1,6 @@
 //! The typed results, for responses that a healthy node does not give.
 
-use std::fs;
+use std::{assert_matches, fs};
 
 use serde_json::json;
 
@@ -27,15 +27,16 @@ async fn failed_condition_reports_absence_only_if_the_node_does() {
 
 #[tokio::test]
 async fn invalid_backup_leaves_the_earlier_file() {
-    let (mock, dir) = (Mock::start(), tempfile::tempdir().unwrap());
+    let mock = Mock::start();
+    let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("backup");
     fs::write(&path, backup(1)).unwrap();
     for body in [&b""[..], b"netbelt\x1a\x01", b"<html>", &[b"netbelt\x1a\x01", &[0; 50][..]].concat()] {
         mock.script([Act::Reply(200, body.to_vec())]);
         let error = mock.client().save_backup(&path).await.unwrap_err();
-        assert!(matches!(error, BackupError::Interrupted(_)), "{error}");
+        assert_matches!(error, BackupError::Interrupted(_), "{error}");
     }
-    assert!(matches!(mock.client().save_backup(dir.path()).await, Err(BackupError::Write(..))));
+    assert_matches!(mock.client().save_backup(dir.path()).await, Err(BackupError::Write(..)));
     assert_eq!((fs::read(&path).unwrap(), fs::read_dir(&dir).unwrap().count()), (backup(1), 1));
 }
 
@@ -71,7 +72,8 @@ fn backup(keys: u64) -> Vec<u8> {
     let crc =
         |bytes: &[u8]| (!bytes.iter().fold(!0, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), step))).to_be_bytes();
     let header = [&b"netbelt\x1a\x01"[..], &[0; 17]].concat();
-    let (chunk, count) = ([&[0; 22][..], &keys.to_be_bytes()].concat(), 1_u64.to_be_bytes());
+    let chunk = [&[0; 22][..], &keys.to_be_bytes()].concat();
+    let count = 1_u64.to_be_bytes();
     let total = crc(&[&crc(&chunk)[..], &count].concat());
     [&header[..], &crc(&header), &[0, 0, 0, 30], &crc(&chunk), &chunk, &[0; 4], &count, &total].concat()
 }
@@ -103,6 +105,6 @@ async fn backup_replaces_no_other_file_and_no_keys_with_nothing() {
 
 #[test]
 fn keyring_needs_a_key() {
-    assert!(matches!(Keyring::from_files([""; 0]), Err(KeyFileError::Keyring(KeyError::Empty))));
-    assert!(matches!(Keyring::from_text(""), Err(KeyError::Empty)));
+    assert_matches!(Keyring::from_files([""; 0]), Err(KeyFileError::Keyring(KeyError::Empty)));
+    assert_matches!(Keyring::from_text(""), Err(KeyError::Empty));
 }

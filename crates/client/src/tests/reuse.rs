@@ -1,8 +1,10 @@
 //! When a client reuses a connection, and what it does if that connection is dead.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_wire::defaults::CLIENT_STALL;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -12,7 +14,6 @@ use crate::http::pool::{Limits, SPARE_CONNECTIONS};
 use crate::queue::MAX_IN_FLIGHT;
 use crate::tls::Key;
 use crate::{Client, ClientError, Error, Keyring, LockOptions, Txn};
-use netbelt_wire::defaults::CLIENT_STALL;
 
 /// Returns a client that has a name for its writes, and one idle connection.
 async fn warm(mock: &Mock) -> Client {
@@ -82,12 +83,13 @@ async fn write_to_node_that_stopped_meanwhile_has_known_outcome() {
     mock.stop_accepting();
     while std::net::TcpStream::connect(&mock.addr).is_ok() {}
     let error = client.put("a", "").await.unwrap_err();
-    assert!(matches!(error, Error::Connection(ClientError::Connect { .. })), "{error}");
+    assert_matches!(error, Error::Connection(ClientError::Connect { .. }), "{error}");
 }
 
 #[tokio::test]
 async fn request_on_dying_connection_is_repeated_at_the_same_node_with_the_same_key() {
-    let (mock, other) = (Mock::start(), Mock::start());
+    let mock = Mock::start();
+    let other = Mock::start();
     let mut client = warm(&mock).await;
     client.nodes.push(other.addr.clone());
     mock.script([Act::Close, Act::Answer, Act::Close]);
@@ -174,7 +176,7 @@ async fn request_that_times_out_closes_its_connection_and_is_not_repeated() {
     let client = warm(&mock).await;
     mock.script([Act::Delay]);
     let error = Client { timeout: Duration::from_millis(100), ..client.clone() }.get("late").await.unwrap_err();
-    assert!(matches!(error, Error::Connection(ClientError::TimedOut { .. })), "{error}");
+    assert_matches!(error, Error::Connection(ClientError::TimedOut { .. }), "{error}");
     mock.until(|state| state.closed == 1).await;
     read(&client, "next").await;
     assert_eq!((mock.connections(), mock.heads("").len()), (2, 2));
@@ -214,7 +216,8 @@ async fn each_keyring_has_its_own_connections() {
 #[tokio::test]
 async fn connection_ends_with_its_key_but_survives_a_reload_that_keeps_it() {
     let [a, b] = [(); 2].map(|()| Key::generate().unwrap());
-    let (mock, dir) = (Mock::with_keys(vec![copy(&a)]), tempfile::tempdir().unwrap());
+    let mock = Mock::with_keys(vec![copy(&a)]);
+    let dir = tempfile::tempdir().unwrap();
     let file = |key: &Key| {
         let (file, path) = tempfile::NamedTempFile::new_in(&dir).unwrap().keep().unwrap();
         std::io::Write::write_all(&mut &file, key.node_file().as_bytes()).unwrap();
@@ -247,14 +250,16 @@ async fn error_on_reused_connection_names_the_current_server() {
     let client = Client { server: "other-node", ..warm(&mock).await };
     mock.script([Act::Reply(1, Vec::new())]);
     let error = client.get("a").await.unwrap_err();
-    assert!(matches!(error, Error::Connection(ClientError::Protocol { server: "other-node", .. })), "{error}");
+    assert_matches!(error, Error::Connection(ClientError::Protocol { server: "other-node", .. }), "{error}");
     assert_eq!(mock.connections(), 1);
 }
 
 #[test]
 fn each_runtime_has_its_own_connections_which_end_with_it() {
     let mock = Mock::start();
-    let (client, first, second) = (mock.client(), runtime(), runtime());
+    let client = mock.client();
+    let first = runtime();
+    let second = runtime();
     for runtime in [&first, &second, &first, &second] {
         runtime.block_on(read(&client, "a"));
     }
@@ -312,7 +317,8 @@ async fn surplus_connections_are_closed_soon_after_a_burst() {
 
 #[tokio::test]
 async fn large_body_or_far_node_gets_a_recent_connection_with_full_patience_or_a_new_one() {
-    let (short, mock) = (Duration::from_millis(20), Mock::start());
+    let short = Duration::from_millis(20);
+    let mock = Mock::start();
     for (near, body_bytes, recent, silence) in [
         (LIMITS.near, 100, short, Some(Duration::from_secs(1))),
         (LIMITS.near, 1 << 20, LIMITS.recent, Some(CLIENT_STALL)),

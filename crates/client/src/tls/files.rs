@@ -6,16 +6,15 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-
 use std::time::Duration;
 
+use netbelt_base::interfaces::own_addresses;
+use netbelt_base::{text, threads};
 use netbelt_wire::node_id::NodeId;
 
 use super::key::{Key, KeyError};
 use super::keyring::{Keyring, Node};
 use super::leaves::alternative_name;
-use netbelt_base::interfaces::own_addresses;
-use netbelt_base::{text, threads};
 
 /// Maximum size of a key file. One key has about 1 KiB.
 const MAX_FILE_BYTES: usize = 64 << 10;

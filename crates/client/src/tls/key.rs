@@ -176,7 +176,8 @@ pub(super) fn lasting_certificate(common_name: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, common_name);
-    (params.not_before, params.not_after) = (date_time_ymd(1970, 1, 1), date_time_ymd(4096, 1, 1));
+    params.not_before = date_time_ymd(1970, 1, 1);
+    params.not_after = date_time_ymd(4096, 1, 1);
     params
 }
 
@@ -189,11 +190,14 @@ fn authority(name: &str) -> CertificateParams {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
     fn file_keeps_several_keys_in_order() {
-        let (first, second) = (Key::generate().unwrap(), Key::generate().unwrap());
+        let first = Key::generate().unwrap();
+        let second = Key::generate().unwrap();
         let text = (first.node_file() + &second.client_file()).replace('\n', "\r\n");
         let keys = Key::parse_all(text.as_bytes()).unwrap();
         let facts: Vec<_> = keys.iter().map(|key| (key.name(), key.token(), key.can_sign())).collect();
@@ -220,8 +224,9 @@ mod tests {
 
     #[test]
     fn private_key_of_another_certificate_is_rejected() {
-        let (first, second) = (Key::generate().unwrap(), Key::generate().unwrap());
+        let first = Key::generate().unwrap();
+        let second = Key::generate().unwrap();
         let mixed = first.file("", second.private_key.as_ref(), first.token());
-        assert!(matches!(Key::parse_all(mixed.as_bytes()), Err(KeyError::Damaged)));
+        assert_matches!(Key::parse_all(mixed.as_bytes()), Err(KeyError::Damaged));
     }
 }

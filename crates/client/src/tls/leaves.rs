@@ -1,9 +1,10 @@
 //! The certificates (leaves) of a node: one for each of its keys. They exist only in memory. Also the leaves for clients.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard};
 
+use netbelt_os::lock::Mutex;
+use netbelt_wire::node_id::NodeId;
 use pem::Pem;
 use rcgen::{ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, SanType};
 use rustls::SignatureScheme;
@@ -17,7 +18,6 @@ use super::ciphers::new_key_pair;
 use super::key::{CERTIFICATE, Key, KeyError, PRIVATE_KEY, encode, lasting_certificate};
 use super::names::{CLIENT_PREFIX, key_name};
 use super::trusted::KeyList;
-use netbelt_wire::node_id::NodeId;
 
 /// Maximum number of host names and addresses in a leaf.
 const MAX_HOSTS: usize = 256;

@@ -3,11 +3,10 @@
 //! The subject of a CA is `CN=netbelt key NAME`, and that of a node's leaf is `CN=ID`. The subject of a client's leaf is
 //! `CN=client/NAME`. No id has a slash, so no release takes such a leaf for that of a node.
 
+use netbelt_wire::node_id::NodeId;
 use rustls::pki_types::CertificateDer;
 use rustls::server::ClientHello;
 use webpki::EndEntityCert;
-
-use netbelt_wire::node_id::NodeId;
 
 pub(super) const KEY_PREFIX: &str = "netbelt key ";
 pub(super) const CLIENT_PREFIX: &str = "client/";

@@ -1,8 +1,8 @@
 //! The keys that a process trusts at the moment. A reload replaces them.
 
-use netbelt_os::lock::RwLock;
 use std::sync::Arc;
 
+use netbelt_os::lock::RwLock;
 use tokio_util::sync::CancellationToken;
 
 use super::key::Key;
@@ -61,6 +61,8 @@ impl Trusted {
     pub(super) fn replace(&self, keys: &KeyList) {
         let old = std::mem::replace(&mut *self.0.write(), Arc::clone(keys));
         let removed = old.iter().filter(|old| !keys.iter().any(|key| Arc::ptr_eq(key, old)));
-        removed.for_each(|key| key.removed.cancel());
+        for key in removed {
+            key.removed.cancel();
+        }
     }
 }

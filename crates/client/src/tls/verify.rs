@@ -1,9 +1,10 @@
 //! Checks that one of the trusted keys has signed the certificate of the other side. Dates and host names are not checked.
 
-use netbelt_os::lock::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_os::lock::Mutex;
+use netbelt_wire::node_id::NodeId;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -13,7 +14,6 @@ use webpki::{EndEntityCert, KeyUsage};
 
 use super::names::{issuer_name, node_name};
 use super::trusted::Trusted;
-use netbelt_wire::node_id::NodeId;
 
 /// A certificate that none of the trusted keys has signed. Its names are not authenticated.
 #[derive(Clone, Debug, thiserror::Error)]

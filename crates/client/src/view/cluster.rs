@@ -59,7 +59,7 @@ impl Node {
 
     /// Returns the status if the node answers.
     pub(super) fn report(&self) -> Option<&Status> {
-        self.last_report().filter(|_| self.failure.is_none())
+        if self.failure.is_none() { self.last_report() } else { None }
     }
 
     pub(super) fn is(&self, member: &Member) -> bool {

@@ -103,7 +103,8 @@ impl Event {
     fn new(event: &str, now: Moment, node: &str, fields: Value, fact: &str) -> Self {
         let text = format!("{} {fact}", spoken(node));
         let node_id = (!node.contains(':')).then(|| node.to_owned());
-        let (event, node) = (event.to_owned(), node.to_owned());
+        let event = event.to_owned();
+        let node = node.to_owned();
         Self { event, time_us: now.time_us(), ts: now.timestamp(), node, node_id, fields, text }
     }
 }

@@ -197,7 +197,8 @@ impl Frame {
 
 impl Row {
     fn of(node: &Node, cluster: &Cluster, agreed: Option<&Status>, now: Moment) -> Self {
-        let (reference, last) = (cluster.reference(), node.last_report());
+        let reference = cluster.reference();
+        let last = node.last_report();
         let member = reference.and_then(|report| report.members.iter().find(|member| node.is(member)));
         let is_member = member.is_some() || reference.is_none();
         let is_learner = member.is_some_and(|member| !member.is_voter);
@@ -223,7 +224,7 @@ impl Row {
             lag: None,
             last_fsync_us: last.and_then(|report| report.last_fsync_us),
             round_trip_us: node.report().and_then(Status::round_trip_to_leader).map(|took| took.as_micros() as u64),
-            silent_ms: silence.filter(|_| state == DOWN).map(|silence| silence.as_millis() as u64),
+            silent_ms: if state == DOWN { silence.map(|silence| silence.as_millis() as u64) } else { None },
             disagrees,
             node_id: (node.name() != node.addr).then(|| node.name().to_owned()),
             role: node.report().map_or("unreachable", |report| &report.role).to_owned(),
@@ -306,11 +307,9 @@ fn notes(nodes: &[&Node], rows: &[Row], partition: &[Vec<String>]) -> Vec<String
             [" is not connected", " as POST /cut asked"].iter().any(|end| warning.ends_with(end))
                 && beyond.any(|name| warning.starts_with(&format!("{name} ")))
         };
-        report
-            .warnings
-            .iter()
-            .filter(|warning| !is_repeated(warning))
-            .for_each(|problem| problems.entry(problem).or_default().push(spoken(&report.id)));
+        for problem in report.warnings.iter().filter(|warning| !is_repeated(warning)) {
+            problems.entry(problem).or_default().push(spoken(&report.id));
+        }
     }
     let problems = problems.into_iter().map(|(problem, ids)| {
         format!("{} {}: {problem}", ids.join(", "), if ids.len() == 1 { "warns" } else { "warn" })
@@ -320,7 +319,8 @@ fn notes(nodes: &[&Node], rows: &[Row], partition: &[Vec<String>]) -> Vec<String
 }
 
 fn state_note(node: &Node, row: &Row) -> Option<String> {
-    let (name, term) = (spoken(&row.name), row.term.unwrap_or(0));
+    let name = spoken(&row.name);
+    let term = row.term.unwrap_or(0);
     Some(match (&node.failure, row.silent_ms, &row.leader) {
         (Some(why), Some(ms), _) => format!("{name} has not answered for {}: {why}", duration(ms)),
         (Some(why), None, _) => failure_text(&row.name, why),

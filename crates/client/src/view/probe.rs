@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
+use netbelt_wire::sse;
 use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -11,7 +12,6 @@ use tokio::time::{Instant, MissedTickBehavior};
 use super::report;
 use crate::error::Cause;
 use crate::{Client, Error, Status};
-use netbelt_wire::sse;
 
 pub const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(1);

@@ -1,11 +1,11 @@
 //! Limits and escapes what a node reports, so that it can be shown.
 
 use hyper::http::uri::Authority;
+use netbelt_base::escape::escaped;
 use serde_json::Value;
 
 use crate::documents::{NodeEvent, RaftMember};
 use crate::{Member, Status, status};
-use netbelt_base::escape::escaped;
 
 /// Maximum number of nodes that are shown.
 pub(super) const MAX_NODES: usize = 64;

@@ -31,7 +31,9 @@ fn answer(cluster: &mut Cluster, addr: &str, status: &Value) {
 /// Returns a cluster whose nodes 1, 2, .. have answered with `statuses`. Only the address of node 1 is given.
 fn cluster_of(statuses: &[Value]) -> Cluster {
     let mut cluster = Cluster::new(&[addr(1)]);
-    (1..).zip(statuses).for_each(|(number, status)| answer(&mut cluster, &addr(number), status));
+    for (number, status) in (1..).zip(statuses) {
+        answer(&mut cluster, &addr(number), status);
+    }
     cluster
 }
 
@@ -89,7 +91,8 @@ fn partition_needs_both_sides_and_replaces_only_its_own_warnings() {
 fn entries_that_a_follower_has_are_no_lag() {
     let mut leader = raft(1, 2, Some(1));
     leader["commitIndex"] = json!(50);
-    (leader["members"][1]["matchIndex"], leader["members"][2]["matchIndex"]) = (json!(50), json!(20));
+    leader["members"][1]["matchIndex"] = json!(50);
+    leader["members"][2]["matchIndex"] = json!(20);
     let frame = frame(&mut cluster_of(&[leader, raft(2, 2, Some(1)), raft(3, 2, Some(1))]));
     assert_eq!(frame.nodes.iter().map(|row| row.lag).collect::<Vec<_>>(), [Some(0), Some(0), Some(30)]);
 }
@@ -162,7 +165,8 @@ fn removed_member_leaves_the_view() {
 #[test]
 fn node_of_another_cluster_is_not_counted() {
     let mut statuses = [raft(1, 2, Some(1)), raft(2, 9, Some(2))];
-    (statuses[0]["clusterId"], statuses[1]["clusterId"]) = (json!("a"), json!("b"));
+    statuses[0]["clusterId"] = json!("a");
+    statuses[1]["clusterId"] = json!("b");
     let frame = frame(&mut cluster_of(&statuses));
     assert_eq!(frame.leader.as_deref(), Some("n1"));
     assert!(frame.notes[0].contains("belongs to another cluster than n1"), "{:?}", frame.notes);
@@ -184,7 +188,9 @@ fn late_poll_does_not_undo_an_event() {
 #[test]
 fn polls_report_the_roles_of_a_node_without_events() {
     let mut cluster = cluster_of(&[raft(1, 1, Some(2))]);
-    (0..3).for_each(|_| answer(&mut cluster, &addr(1), &raft(1, 2, Some(1))));
+    for _ in 0..3 {
+        answer(&mut cluster, &addr(1), &raft(1, 2, Some(1)));
+    }
     assert_eq!(texts(&mut cluster), ["first status: n1 follows n2 in term 1", "n1 leads term 2"]);
 }
 

@@ -35,7 +35,8 @@ impl Watcher {
     pub fn start(client: Client) -> Self {
         let start = Instant::now();
         let (sender, updates) = mpsc::channel(QUEUE);
-        let (cluster, probes) = (Cluster::new(client.nodes()), BTreeMap::new());
+        let cluster = Cluster::new(client.nodes());
+        let probes = BTreeMap::new();
         let mut frames = tokio::time::interval_at(start + FRAME_DELAY, POLL_INTERVAL);
         frames.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut watcher = Self { cluster, client, probes, sender, updates, frames, start, is_key_refused: false };

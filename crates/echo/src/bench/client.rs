@@ -1,6 +1,5 @@
 //! The clients of a benchmark. Each client has one connection at a time, and reconnects after a failure.
 
-use netbelt_os::lock::Mutex;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
@@ -13,6 +12,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use netbelt_base::helpers::nanoseconds;
+use netbelt_base::tcp;
+use netbelt_base::tcp_info::TcpInfo;
+use netbelt_os::lock::Mutex;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
@@ -26,8 +28,6 @@ use super::schedule::Schedule;
 use crate::registry::{Registry, Watched};
 use crate::route::Route;
 use crate::{NOTICE, connection, one_way};
-use netbelt_base::tcp;
-use netbelt_base::tcp_info::TcpInfo;
 
 /// Delay after an error. Without it, the benchmark would measure how fast requests fail.
 const BENCH_PAUSE: Duration = Duration::from_millis(20);

@@ -32,7 +32,9 @@ pub(crate) fn lines(since: f64, until: f64, latency: &Histogram<u64>) -> String 
              #[BaseTime: {began:.3} (seconds since epoch)]\n"
         );
     }
-    let (length, highest, stream) = (until - since, latency.max() as f64, zlib_stream(&encoded(latency)));
+    let length = until - since;
+    let highest = latency.max() as f64;
+    let stream = zlib_stream(&encoded(latency));
     let wrapped = [&STREAM_COOKIE.to_be_bytes(), &(stream.len() as u32).to_be_bytes(), &stream[..]].concat();
     lines + &format!("{since:.3},{length:.3},{highest:.3},{}\n", BASE64.encode(wrapped))
 }
@@ -85,7 +87,8 @@ fn zlib_stream(bytes: &[u8]) -> Vec<u8> {
         out.extend((!length).to_le_bytes());
         out.extend(block);
     }
-    let (mut low, mut high) = (1, 0);
+    let mut low = 1;
+    let mut high = 0;
     for byte in bytes {
         low = (low + u32::from(*byte)) % ADLER;
         high = (high + low) % ADLER;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use netbelt_base::latency::latency_histogram;
+use netbelt_wire::frame::Framing;
 use tokio::time::Instant;
 
 use crate::route::Route;
-use netbelt_wire::frame::Framing;
 
 #[derive(Clone, Debug)]
 pub struct Load {

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use netbelt_os::tcp::Progress;
 use tokio::time::Instant;
 
 use crate::registry::Watched;
-use netbelt_os::tcp::Progress;
 
 #[derive(Debug, Default)]
 pub(super) struct Meter {

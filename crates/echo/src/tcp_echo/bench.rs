@@ -4,6 +4,12 @@ use std::cell::Cell;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use netbelt_base::helpers::counted;
+use netbelt_base::tcp;
+use netbelt_base::tcp_info::TcpInfo;
+use netbelt_cli::helpers::interrupted;
+use netbelt_cli::measure::{self, Measured, Period};
+use netbelt_cli::{Failure, Kind, Output, args};
 use serde_json::{Value, json};
 use socket2::SockRef;
 use tokio::time::Instant;
@@ -12,12 +18,6 @@ use super::common::{Frame, Remote, default_workers, too_many_threads, unreachabl
 use super::rows::{Rows, add_tcp_info, hundredths, tcp_info_text};
 use crate::bench::{Bench, Exchange, Load, RateCheck, Stall, Tally};
 use crate::workers::FILES_PER_WORKER;
-use netbelt_base::helpers::counted;
-use netbelt_base::tcp;
-use netbelt_base::tcp_info::TcpInfo;
-use netbelt_cli::helpers::interrupted;
-use netbelt_cli::measure::{self, Measured, Period};
-use netbelt_cli::{Failure, Kind, Output, args};
 
 /// Measure the throughput and latency of an echo server
 #[derive(Clone, Debug, clap::Args)]
@@ -145,7 +145,10 @@ pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Fai
         bench.measure(true);
     };
     let fares = || {
-        let info = bench.tcp_info().filter(|_| !options.reverse)?; // only the sender has these statistics
+        let info = bench.tcp_info()?;
+        if options.reverse {
+            return None;
+        } // only the sender has these statistics
         Some(TcpInfo { retransmits: info.retransmits.saturating_sub(resent_before.get()), ..info })
     };
     let every = options.interval.or(options.export.as_ref().map(|_| Duration::from_secs(1)));
@@ -349,7 +352,9 @@ impl Report {
         if measured.seconds > 0.0 && !options.one_way {
             lines.push(measure::quantiles_text(latency));
         }
-        lines.extend(self.tcp_info.as_ref().filter(|_| options.one_way).map(tcp_info_text));
+        if options.one_way {
+            lines.extend(self.tcp_info.as_ref().map(tcp_info_text));
+        }
         lines.extend(measure::draw(latency));
         if let Some(due) = self.schedule.as_ref().filter(|due| !due.is_kept) {
             let answered = tally.messages();

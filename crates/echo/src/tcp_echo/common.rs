@@ -8,20 +8,19 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use tokio::net::TcpStream;
-
-use crate::probe::failure_within;
-use crate::route::Route;
-use crate::workers::FILES_PER_WORKER;
 use netbelt_base::address::{ResolveError, resolve};
-use netbelt_base::escape;
 use netbelt_base::tcp::ConnectError;
-use netbelt_base::unix;
+use netbelt_base::{escape, unix};
 use netbelt_cli::helpers::connect_kind;
 use netbelt_cli::{Failure, Kind, args};
 use netbelt_wire::defaults::MAX_HELD;
 use netbelt_wire::frame::Framing;
 use netbelt_wire::hex;
+use tokio::net::TcpStream;
+
+use crate::probe::failure_within;
+use crate::route::Route;
+use crate::workers::FILES_PER_WORKER;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Remote {

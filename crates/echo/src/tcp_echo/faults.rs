@@ -3,10 +3,11 @@
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-use crate::faulty::{self, Cutoff};
-use crate::server::{Answers, Extras};
 use netbelt_cli::helpers::entropy;
 use netbelt_cli::{Failure, args};
+
+use crate::faulty::{self, Cutoff};
+use crate::server::{Answers, Extras};
 
 /// Options that inject faults, for testing clients.
 #[derive(Clone, Copy, Debug, clap::Args)]
@@ -87,7 +88,7 @@ fn percent(text: &str) -> Result<f64, String> {
 
 /// Parses bits or bytes per second, such as `10Mbit` or `1MiB/s`, into bytes per second.
 fn bandwidth(text: &str) -> Result<NonZeroU64, String> {
-    let amount = text.strip_suffix("/s").unwrap_or(text);
+    let amount = text.trim_suffix("/s");
     let bytes = match amount.strip_suffix("bit") {
         Some(bits) => args::size(bits).ok().map(|bits| bits / 8),
         None if amount.ends_with('b') => None, // could be either unit

@@ -8,7 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use netbelt_base::backoff::Backoff;
+use netbelt_base::escape;
 use netbelt_base::helpers::{counted, nanoseconds};
+use netbelt_base::tcp::{self, ConnectError};
+use netbelt_cli::helpers::{connect_kind, interrupted};
+use netbelt_cli::measure::{self, microseconds, rounded_seconds};
+use netbelt_cli::signals::{Signal, Signals};
+use netbelt_cli::{Failure, Kind, Output, args, closed};
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
@@ -16,12 +22,6 @@ use tokio::time::Instant;
 
 use super::common::{Remote, limit, place};
 use crate::probe::{self, Opened, ProbeError, Target};
-use netbelt_base::escape;
-use netbelt_base::tcp::{self, ConnectError};
-use netbelt_cli::helpers::{connect_kind, interrupted};
-use netbelt_cli::measure::{self, microseconds, rounded_seconds};
-use netbelt_cli::signals::{Signal, Signals};
-use netbelt_cli::{Failure, Kind, Output, args, closed};
 
 /// Maximum number of concurrent attempts.
 const MAX_ATTEMPTS: usize = 256;
@@ -78,7 +78,7 @@ fn target(text: &str) -> Result<Target, String> {
     }
     let port = if host.ends_with(']') || !host.contains(':') { ":80" } else { "" };
     let addr = args::address(&format!("{host}{port}"))?;
-    let path = path.strip_prefix('/').unwrap_or(path);
+    let path = path.trim_prefix('/');
     let request = format!(
         "GET /{path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: tcp-echo\r\nAccept: */*\r\nConnection: close\r\n\r\n"
     );
@@ -236,8 +236,8 @@ fn print(output: &Output, addr: &str, outcome: &Outcome) -> Result<(), Failure> 
             event["connect_us"] = json!(microseconds(nanoseconds(*time)));
             event["peer"] = json!(peer);
             let peer = peer.map(|peer| peer.to_string()).filter(|peer| !addr.split('/').any(|part| part == peer));
-            let via = peer.map(|peer| format!(" ({peer})")).unwrap_or_default();
-            let status = status.map(|status| format!(": status {status}")).unwrap_or_default();
+            let via = peer.map_or_default(|peer| format!(" ({peer})"));
+            let status = status.map_or_default(|status| format!(": status {status}"));
             format!("connected to {addr}{via} in {}{status}", measure::time(nanoseconds(*time)))
         }
         Err(error) => {

@@ -4,12 +4,12 @@ use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
 
-use serde_json::{Value, json};
-
-use crate::bench::{Tally, histogram_log};
 use netbelt_base::tcp_info::TcpInfo;
 use netbelt_cli::measure::{self, microseconds, rounded_seconds};
 use netbelt_cli::{Failure, OrFail, Output, append};
+use serde_json::{Value, json};
+
+use crate::bench::{Tally, histogram_log};
 
 /// Turns the cumulative results of a benchmark into one output row per time interval.
 pub(super) struct Rows<'a> {
@@ -51,11 +51,15 @@ impl<'a> Rows<'a> {
         tcp_info: Option<TcpInfo>,
     ) -> Result<(), Failure> {
         let mut latency = tally.latency.clone();
-        let (mut since, mut messages, mut errors, mut resent) = (0.0, tally.messages(), tally.errors, 0);
+        let mut since = 0.0;
+        let mut messages = tally.messages();
+        let mut errors = tally.errors;
+        let mut resent = 0;
         let mut new_bytes = bytes;
         if let Some(last) = &self.last {
             latency.subtract(&last.tally.latency).expect("nothing that was measured goes away");
-            (since, resent) = (last.seconds, last.retransmits);
+            since = last.seconds;
+            resent = last.retransmits;
             messages -= last.tally.messages();
             errors -= last.tally.errors;
             new_bytes -= last.bytes;
@@ -84,7 +88,7 @@ impl<'a> Rows<'a> {
                 if !self.is_one_way {
                     return format!("{rates}  {errors} errors  {}", measure::quantiles_text(&latency));
                 }
-                let statistics = tcp_info.as_ref().map(tcp_info_text).unwrap_or_default();
+                let statistics = tcp_info.as_ref().map_or_default(tcp_info_text);
                 format!("{rates}  {megabits:>8.2} Mbit/s  {errors} errors  {statistics}").trim_end().to_owned()
             })?;
         }

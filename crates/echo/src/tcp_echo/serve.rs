@@ -7,6 +7,15 @@ use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 
 use clap::builder::ArgPredicate;
+use netbelt_base::helpers::counted;
+use netbelt_base::tcp::{self, ConnectError};
+use netbelt_base::{address, unix};
+use netbelt_cli::events::Events;
+use netbelt_cli::helpers::{bind_failure, connect_kind, resolve};
+use netbelt_cli::measure::rounded_seconds;
+use netbelt_cli::signals::{Signal, Signals};
+use netbelt_cli::{Failure, Kind, OrFail, Output, args, closed, ready};
+use netbelt_wire::defaults::{DRAIN, ECHO_MAX_CONNECTIONS};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
@@ -20,15 +29,6 @@ use crate::relay::{self, Target};
 use crate::route::Listener;
 use crate::server::{self, Answers, End, Event, Extras, Server};
 use crate::workers::{FILES_PER_WORKER, Workers};
-use netbelt_base::helpers::counted;
-use netbelt_base::tcp::{self, ConnectError};
-use netbelt_base::{address, unix};
-use netbelt_cli::events::Events;
-use netbelt_cli::helpers::{bind_failure, connect_kind, resolve};
-use netbelt_cli::measure::rounded_seconds;
-use netbelt_cli::signals::{Signal, Signals};
-use netbelt_cli::{Failure, Kind, OrFail, Output, args, closed, ready};
-use netbelt_wire::defaults::{DRAIN, ECHO_MAX_CONNECTIONS};
 
 /// Time for writing the last data of `--out` after the connections have ended.
 const LAST_WRITE: Duration = Duration::from_secs(2);
@@ -150,7 +150,9 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     let threads = Workers::start("echo", workers).map_err(too_many_threads(workers))?;
     let trouble = Arc::new(Trouble::new(&options));
     let on_event = {
-        let (json, events, trouble) = (output.is_json(), events.clone(), Arc::clone(&trouble));
+        let json = output.is_json();
+        let events = events.clone();
+        let trouble = Arc::clone(&trouble);
         move |event: Event| {
             trouble.note(&event);
             if json { event_lines(&event, |line| events.put(line)) } else { log(&event) }
@@ -217,7 +219,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
         totals(&output.past_close(), Some(result.is_ok() && !is_complete), &server, &events, started)?;
     }
     let failure =
-        trouble.first_failure.get().filter(|_| is_complete || options.count.is_some() && options.stores_uploads());
+        trouble.first_failure.get().filter(|_| is_complete || (options.count.is_some() && options.stores_uploads()));
     result.and(failure.map_or(Ok(()), |failure| Err(Failure::new(Kind::Closed, failure))))
 }
 
@@ -294,7 +296,9 @@ async fn target(options: &Options, listener: &Listener) -> Result<Option<Target>
         Listener::Unix(_) => None,
     };
     if let Some(own) = own.filter(|own| !own.ip().is_loopback()) {
-        if let Some(addr) = options.forward.as_ref().filter(|_| !options.insecure) {
+        if !options.insecure
+            && let Some(addr) = options.forward.as_ref()
+        {
             return Err(Failure::usage(format!(
                 "other machines can reach {own}, and the relay would open {addr} to all of them. Listen on 127.0.0.1, or pass --insecure"
             )));

@@ -44,7 +44,9 @@ mod tests {
             let mut pace = PartSize::new();
             for rate in [625_000, 12_500_000, 30_000] {
                 let time = |bytes: usize| round_trip + Duration::from_secs(bytes as u64) / rate;
-                (0..8).for_each(|_| pace.record(pace.bytes(), time(pace.bytes())));
+                for _ in 0..8 {
+                    pace.record(pace.bytes(), time(pace.bytes()));
+                }
                 let took = time(pace.bytes());
                 assert!(took >= 4 * round_trip && took < Duration::from_secs(4), "{rate}: {took:?}");
             }

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
-
 use netbelt_base::backoff::Backoff;
 use netbelt_client::http::connection::Response;
 use netbelt_client::request::Request;
 use netbelt_client::{Client, Error};
 use netbelt_wire::defaults::RECONNECT;
+use tokio::time::Instant;
 
 pub(crate) const RESTORE: &str = "/restore";
 
@@ -59,7 +58,7 @@ pub(crate) async fn send(
             Err(error) => error,
         };
         *node += 1;
-        if !may_pass(&error) || !retries.has_time_after(&error) && *node > last_node {
+        if !may_pass(&error) || (!retries.has_time_after(&error) && *node > last_node) {
             return Err(unknown.unwrap_or(error));
         } else if is_write && error.is_outcome_unknown() {
             unknown.get_or_insert(error);
@@ -86,7 +85,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn cluster_has_its_whole_timeout_after_a_silence() {
         let second = Duration::from_secs(1);
-        let (silence, no_leader) = (Error::Rejected(408, String::new()), Error::Unavailable(String::new()));
+        let silence = Error::Rejected(408, String::new());
+        let no_leader = Error::Unavailable(String::new());
         assert!(may_pass(&silence) && !may_pass(&Error::Rejected(400, String::new())));
         let mut retries = Retries::start(5 * second, 60 * second);
         for (seconds, error, has_time) in [

@@ -4,6 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
+use netbelt_base::backoff::Backoff;
+use netbelt_client::http::RESUME_TIME;
+use netbelt_client::http::connection::{Client as Connection, Response};
+use netbelt_client::request::{ANSWER_MARGIN, Request, is_idempotency_key_rejected, parse, timeout_parameter};
+use netbelt_client::{Client, ClientError, ClientName, Error, RAFT, Statuses};
+use netbelt_wire::defaults::{RECONNECT, RESTORE_WRITERS, WAIT_PAUSE};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::JoinSet;
@@ -11,12 +17,6 @@ use tokio::time::Instant;
 
 use super::part_size::PartSize;
 use super::retries::{Retries, may_pass};
-use netbelt_base::backoff::Backoff;
-use netbelt_client::http::RESUME_TIME;
-use netbelt_client::http::connection::{Client as Connection, Response};
-use netbelt_client::request::{ANSWER_MARGIN, Request, is_idempotency_key_rejected, parse, timeout_parameter};
-use netbelt_client::{Client, ClientError, ClientName, Error, RAFT, Statuses};
-use netbelt_wire::defaults::{RECONNECT, RESTORE_WRITERS, WAIT_PAUSE};
 
 /// Maximum size of a transaction with several writes. Those of all writers together fill 100 Mbit/s at 400 ms.
 const MAX_BATCH_BYTES: usize = 128 << 10;
@@ -79,9 +79,12 @@ impl Writers {
     pub(crate) fn start(client: &Client, on_done: &OnDone) -> Self {
         let (queue, work) = mpsc::channel::<Job>(RESTORE_WRITERS);
         let window = watch::Sender::new(Window { used: 0, pace: PartSize::new() });
-        let (work, mut tasks) = (Arc::new(Mutex::new(work)), JoinSet::new());
+        let work = Arc::new(Mutex::new(work));
+        let mut tasks = JoinSet::new();
         for _ in 0..RESTORE_WRITERS {
-            let (client, work, on_done) = (client.clone(), Arc::clone(&work), Arc::clone(on_done));
+            let client = client.clone();
+            let work = Arc::clone(&work);
+            let on_done = Arc::clone(on_done);
             let window = window.clone();
             tasks.spawn(async move {
                 let name = if client.server == RAFT { Some(client.lease_name().await?) } else { None };
@@ -90,14 +93,17 @@ impl Writers {
                     let Some(Job { request, keys, in_flight }) = work.lock().await.recv().await else {
                         return Ok(());
                     };
-                    let (bytes, start) = (request.body.len(), Instant::now());
+                    let bytes = request.body.len();
+                    let start = Instant::now();
                     let answer = writer.write(request).await?;
                     let Counts { written, deleted, kept } = match writer.name {
                         Some(_) => Counts { written: keys, ..Counts::default() },
                         None => parse(&answer, "a restore")?,
                     };
                     for (done, count) in [(Done::Written, written), (Done::Deleted, deleted), (Done::Kept, kept)] {
-                        (0..count.min(keys)).for_each(|_| on_done(done));
+                        for _ in 0..count.min(keys) {
+                            on_done(done);
+                        }
                     }
                     window.send_modify(|window| {
                         window.used -= bytes;
@@ -116,7 +122,8 @@ impl Writers {
 
     /// Queues a write of this many `keys` for the next idle writer, once the window has room. Fails as soon as any writer has failed.
     pub(crate) async fn queue(&mut self, request: Request, keys: usize) -> Result<(), Error> {
-        let (window, queue) = (&self.window, &self.queue);
+        let window = &self.window;
+        let queue = &self.queue;
         let queued = async {
             drop(window.subscribe().wait_for(|window| window.used < window.pace.bytes()).await);
             window.send_modify(|window| window.used += request.body.len());

@@ -4,14 +4,14 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::task::JoinSet;
-
-use super::handle::{BootstrapState, NodeHandle, Notice, Observer, RETRY};
-use crate::net::advertise::local_toward;
 use netbelt_base::address::resolve;
 use netbelt_base::backoff::Backoff;
 use netbelt_base::helpers::counted;
 use netbelt_protocols::kademlia::{Command, Endpoint, Family};
+use tokio::task::JoinSet;
+
+use super::handle::{BootstrapState, NodeHandle, Notice, Observer, RETRY};
+use crate::net::advertise::local_toward;
 
 const RESOLVE_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -61,7 +61,8 @@ pub(super) async fn follow_names(node: NodeHandle, names: Vec<String>, is_own: i
 /// The callback `is_own` identifies this node's own addresses. They are skipped, so that all nodes can use the same bootstrap list.
 pub(super) async fn stay_joined(node: NodeHandle, names: Vec<String>, is_own: impl Fn(SocketAddr) -> bool) {
     let mut state = node.shared.bootstrap.subscribe();
-    let (mut backoff, mut last_warning) = (Backoff::new(RETRY..=Duration::from_secs(60)), String::new());
+    let mut backoff = Backoff::new(RETRY..=Duration::from_secs(60));
+    let mut last_warning = String::new();
     loop {
         if state.borrow().has_joined() && !std::mem::take(&mut last_warning).is_empty() {
             tracing::info!("a node of the network answers");
@@ -73,7 +74,8 @@ pub(super) async fn stay_joined(node: NodeHandle, names: Vec<String>, is_own: im
         for name in names.clone() {
             found.spawn(async move { (resolve(&name).await, name) });
         }
-        let (mut endpoints, mut problem) = (Vec::new(), Vec::new());
+        let mut endpoints = Vec::new();
+        let mut problem = Vec::new();
         let mut has_resolved_all = true;
         // Query each node as soon as its name is resolved, because DNS may be slow for the other names.
         while let Some(Ok((found, name))) = found.join_next().await {

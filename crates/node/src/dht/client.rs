@@ -5,6 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_base::address::resolve;
+use netbelt_base::bind::BindError;
+use netbelt_base::interfaces::own_addresses;
+use netbelt_protocols::kademlia::{self, Kademlia};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -13,10 +17,6 @@ use super::error::Error;
 use super::handle::{NodeHandle, Notice, entropy};
 use super::node_cache;
 use crate::net::udp::Udp;
-use netbelt_base::address::resolve;
-use netbelt_base::bind::BindError;
-use netbelt_base::interfaces::own_addresses;
-use netbelt_protocols::kademlia::{self, Kademlia};
 
 /// Time that the bootstrap nodes have before the client also tries its cached nodes.
 const CACHE_DELAY: Duration = Duration::from_millis(500);
@@ -62,7 +62,8 @@ impl Client {
         config: Config,
         observer: impl Fn(Notice<'_>) + Send + Sync + 'static,
     ) -> Result<Self, Error> {
-        let (started, names) = (Instant::now(), config.bootstrap.clone());
+        let started = Instant::now();
+        let names = config.bootstrap.clone();
         let udp = match &config.listen {
             Some(listen) => Udp::bind(listen, &resolve(listen).await.map_err(BindError::from)?)?,
             // Fall back to IPv4 if the host has no IPv6.
@@ -78,7 +79,8 @@ impl Client {
             .with_host_addresses(own_addresses().unwrap_or_default())
             .with_saved_contacts(cached, CACHE_DELAY);
         let (mut node, mut tasks) = NodeHandle::start(machine, udp.clone(), true, Arc::new(observer)).await?;
-        (node.started, node.timeout) = (started, config.timeout);
+        node.started = started;
+        node.timeout = config.timeout;
         let handle = node.handle.clone();
         tasks.spawn(async move {
             if let Err(error) = udp.receive(&handle).await {

@@ -4,12 +4,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::net::driver::Stopped;
 use netbelt_base::bind::BindError;
 use netbelt_base::helpers::counted;
 use netbelt_protocols::dht::large::Damaged;
 use netbelt_protocols::dht::name::InvalidName;
 use netbelt_protocols::kademlia::{Refusal, Stored};
+
+use crate::net::driver::Stopped;
 
 /// The reason why an operation of a [`Client`](super::Client) or a [`Node`](super::Node) failed.
 #[derive(Debug, thiserror::Error)]

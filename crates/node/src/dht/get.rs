@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-
-use super::client::Client;
-use super::error::{Error, nodes};
-use super::handle::{NodeHandle, run_all};
 use netbelt_protocols::dht::large::{Damaged, Index};
 use netbelt_protocols::dht::name::Address;
 use netbelt_protocols::dht::unquoted;
 use netbelt_protocols::kademlia::{Found, Id, Item, Search, mutable_target};
 use netbelt_wire::defaults::DHT_CHUNK_TRIES;
+
+use super::client::Client;
+use super::error::{Error, nodes};
+use super::handle::{NodeHandle, run_all};
 
 /// A value with the details of its search.
 #[doc(hidden)]
@@ -47,7 +47,8 @@ impl Client {
         let is_bare = salt.is_none();
         let search = Search::Item { target, first: is_bare, salt: salt.unwrap_or_default() };
         let found = self.node.search(search, trace).await?;
-        let (answered, silent) = (nodes(found.answered), nodes(found.silent_closest));
+        let answered = nodes(found.answered);
+        let silent = nodes(found.silent_closest);
         let item = found.item.clone().ok_or_else(|| match found.forged {
             1.. if is_bare => Error::WrongHash(found.forged),
             1.. => Error::Forged(found.forged),

@@ -1,6 +1,5 @@
 //! Async methods that send a request to the running Kademlia state machine and wait for the result.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
@@ -8,6 +7,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
+use netbelt_os::lock::Mutex;
+use netbelt_protocols::dht::record::InvalidRecord;
+use netbelt_protocols::kademlia::{
+    Command, Event, Family, Found, Id, Kademlia, Place, RequestId, Search, Store, Stored,
+};
+use netbelt_wire::defaults::DHT_TIMEOUT;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
@@ -17,11 +22,6 @@ use super::error::Error;
 use crate::net::driver::{Driver, Handle, Stopped};
 use crate::net::udp::Udp;
 use crate::net::writer::NoJournal;
-use netbelt_protocols::dht::record::InvalidRecord;
-use netbelt_protocols::kademlia::{
-    Command, Event, Family, Found, Id, Kademlia, Place, RequestId, Search, Store, Stored,
-};
-use netbelt_wire::defaults::DHT_TIMEOUT;
 
 /// Delay before a client repeats a search or a bootstrap attempt to which no node has responded.
 pub(super) const RETRY: Duration = Duration::from_millis(250);
@@ -135,7 +135,8 @@ impl NodeHandle {
         is_client: bool,
         observer: Observer,
     ) -> Result<(Self, JoinSet<()>), Error> {
-        let (shared, mut tasks) = (Arc::<Shared>::default(), JoinSet::new());
+        let shared = Arc::<Shared>::default();
+        let mut tasks = JoinSet::new();
         let dispatcher = Arc::clone(&shared);
         let on_event = move |event| {
             if let Some(event) = dispatcher.dispatch(event) {
@@ -209,12 +210,16 @@ pub(super) async fn run_all<T, R: Send + 'static, F: Future<Output = Result<R, E
     mut progress: impl FnMut(usize, usize),
     work: impl Fn(NodeHandle, T) -> F,
 ) -> Result<Vec<R>, Error> {
-    let (count, mut left, mut in_flight) = (all.len(), all.into_iter(), JoinSet::new());
-    let (mut results, mut concurrency) = (Vec::new(), MIN_CONCURRENCY);
+    let count = all.len();
+    let mut left = all.into_iter();
+    let mut in_flight = JoinSet::new();
+    let mut results = Vec::new();
+    let mut concurrency = MIN_CONCURRENCY;
     progress(0, count);
     while results.len() < count {
         for one in left.by_ref().take(concurrency.saturating_sub(in_flight.len())) {
-            let (began, result) = (Instant::now(), work(node.clone(), one));
+            let began = Instant::now();
+            let result = work(node.clone(), one);
             in_flight.spawn(async move { (result.await, began.elapsed()) });
         }
         let ended = in_flight.join_next().await.expect("an item is in flight");

@@ -8,17 +8,17 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
-use super::owner::create_private;
 use netbelt_base::atomic_file::AtomicFile;
 use netbelt_base::helpers::unix_time;
 use netbelt_protocols::kademlia::{Contact, Endpoint, Id};
+use serde::{Deserialize, Serialize};
+
+use super::owner::create_private;
 
 /// The cache holds at most this number of networks, and at most this number of nodes for each network.
 const MAX_ENTRIES: usize = 16;
 /// Cached nodes expire after this time, because their addresses may have been reassigned.
-const LIFETIME: Duration = Duration::from_secs(7 * 24 * 3600);
+const LIFETIME: Duration = Duration::from_hours(168);
 
 #[derive(Default, Serialize, Deserialize)]
 struct Network {
@@ -40,7 +40,8 @@ pub(super) fn nodes(path: &Path, bootstrap: &[String]) -> Vec<(Endpoint, Option<
 
 /// Adds `contacts` to the cached nodes of a network. The list of bootstrap nodes identifies the network.
 pub(super) fn add(path: &Path, bootstrap: &[String], contacts: &[Contact]) {
-    let (mut all, bootstrap) = (read(path), bootstrap.iter().cloned().collect());
+    let mut all = read(path);
+    let bootstrap = bootstrap.iter().cloned().collect();
     // Also keep the nodes from earlier runs, because this run may have found very few: some searches end after the first response.
     let earlier = all.extract_if(.., |network| network.bootstrap == bootstrap).last();
     let Network { mut nodes, mut ids, .. } = earlier.unwrap_or_default();

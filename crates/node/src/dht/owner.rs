@@ -6,18 +6,19 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 
 use ed25519_dalek::SigningKey;
-
-use super::error::Error;
 use netbelt_base::atomic_file::{AtomicFile, dir_of};
 use netbelt_protocols::dht::name;
 use netbelt_wire::hex;
+
+use super::error::Error;
 
 /// Maximum size of a key file. The key has 64 digits.
 const MAX_FILE_BYTES: usize = 4096;
 
 /// Returns a new random key.
 pub fn generate() -> Result<SigningKey, Error> {
-    let (mut seed, doing) = ([0; 32], "create a key: the system provides no random numbers");
+    let mut seed = [0; 32];
+    let doing = "create a key: the system provides no random numbers";
     getrandom::fill(&mut seed).map_err(|error| Error::System(doing, io::Error::other(error)))?;
     Ok(SigningKey::from_bytes(&seed))
 }

@@ -4,10 +4,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
-
-use super::client::Client;
-use super::error::{Error, nodes, outcome};
-use super::handle::{NodeHandle, run_all};
 use netbelt_base::helpers::unix_time;
 use netbelt_protocols::dht::large;
 use netbelt_protocols::dht::name::Address;
@@ -15,6 +11,10 @@ use netbelt_protocols::kademlia::{
     Found, Id, Item, Place, Refusal, Search, Store, Stored, count_nodes, mutable_target,
 };
 use netbelt_wire::defaults::DHT_CHUNK_TRIES;
+
+use super::client::Client;
+use super::error::{Error, nodes, outcome};
+use super::handle::{NodeHandle, run_all};
 
 /// By default, a write succeeds if this many nodes store the value. In a smaller network, all nodes must store it.
 const DHT_MIN_COPIES: usize = 3;
@@ -58,7 +58,8 @@ impl Client {
         if value.len() > large::MAX_VALUE {
             return Err(Error::TooLarge);
         }
-        let (large::Stored { parts, value }, min_copies) = (large::split(value), self.config.min_copies);
+        let large::Stored { parts, value } = large::split(value);
+        let min_copies = self.config.min_copies;
         store_parts(&self.node, &parts, min_copies, progress).await?;
         let put = match owner {
             Some((key, salt)) => mutable(&self.node, key, salt, value, cas, min_copies).await?,

@@ -77,7 +77,8 @@ impl Blocks {
     fn first(&mut self, len: usize) -> &mut [u8] {
         if self.0.len() < len + BLOCK {
             let mut grown = vec![0; (len + BLOCK).next_power_of_two()];
-            let (old, new) = (self.0.as_ptr().align_offset(BLOCK), grown.as_ptr().align_offset(BLOCK));
+            let old = self.0.as_ptr().align_offset(BLOCK);
+            let new = grown.as_ptr().align_offset(BLOCK);
             if let Some(block) = self.0.get(old..old + BLOCK) {
                 grown[new..new + BLOCK].copy_from_slice(block);
             }

@@ -21,7 +21,9 @@ pub(super) fn list(dir: &Path) -> Vec<u64> {
 /// Marks `segment` in a log that has just been opened. A full disk must not prevent a start.
 pub(super) fn set(dir: &Path, segment: u64) {
     if private::file().open(path(dir, segment)).is_ok() {
-        list(dir).into_iter().filter(|old| *old != segment).for_each(|old| drop(fs::remove_file(path(dir, old))));
+        for old in list(dir).into_iter().filter(|old| *old != segment) {
+            let _ = fs::remove_file(path(dir, old));
+        }
     }
 }
 

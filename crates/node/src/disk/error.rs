@@ -3,8 +3,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::options::Options;
 use netbelt_wire::defaults::DISK_STALL_TIMEOUT;
+
+use super::options::Options;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

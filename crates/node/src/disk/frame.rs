@@ -98,7 +98,8 @@ pub(super) enum Rest {
 /// Reads frames from `start` until one is damaged or out of sequence. `chain` is the checksum of the frame before `start`.
 pub(super) fn scan(segment: &[u8], start: usize, seal: Seal, chain: u32) -> Scan {
     let mut bodies = Vec::new();
-    let (mut end, mut chain) = (start, chain);
+    let mut end = start;
+    let mut chain = chain;
     let rest = loop {
         let Some(header) = Header::read(segment, end, seal) else {
             break match segment[end..].chunks(ZEROS.len()).all(|chunk| *chunk == ZEROS[..chunk.len()]) {
@@ -114,7 +115,8 @@ pub(super) fn scan(segment: &[u8], start: usize, seal: Seal, chain: u32) -> Scan
         }
         let body = end + HEADER_BYTES;
         bodies.push(body..body + header.len as usize);
-        (end, chain) = (header.end, header.crc);
+        end = header.end;
+        chain = header.crc;
     };
     Scan { bodies, end, chain, rest }
 }
@@ -141,7 +143,10 @@ impl Header {
     fn read(segment: &[u8], at: usize, seal: Seal) -> Option<Header> {
         let header = segment.get(at..at + HEADER_BYTES)?;
         let field = |i: usize| u32::from_le_bytes(header[4 * i..4 * i + 4].try_into().expect("four bytes"));
-        let (len, prev, crc, check) = (field(0), field(1), field(2), field(3));
+        let len = field(0);
+        let prev = field(1);
+        let crc = field(2);
+        let check = field(3);
         // `len` comes from the disk, so check its bounds before using it. Segment sizes and offsets are multiples of 8, so the padding fits
         // whenever the body fits.
         if len == 0 || len as usize > segment.len() - at - HEADER_BYTES {

@@ -6,8 +6,6 @@ use std::path::PathBuf;
 use bytes::{BufMut, BytesMut};
 
 use super::appender::Appender;
-use super::compaction;
-use super::end;
 use super::error::Error;
 use super::frame::{self, LogOffset, padded};
 use super::options::Options;
@@ -17,6 +15,7 @@ use super::reserve::{Reserve, ReserveFile};
 use super::segment::{self, Filling, Removing, Segment};
 use super::space::Space;
 use super::traffic::{Fill, Traffic};
+use super::{compaction, end};
 
 /// A group of records that the log writes atomically: either all of them become durable, or none.
 ///

@@ -6,6 +6,7 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use netbelt_base::atomic_file::AtomicFile;
 use netbelt_os::disk::inode;
 
 use super::compaction;
@@ -14,7 +15,6 @@ use super::frame::{self, LogOffset, Rest};
 use super::overwrites::{FrameMark, Overwrites, Probes};
 use super::segment::{self, Access, Segment};
 use crate::net::private;
-use netbelt_base::atomic_file::AtomicFile;
 
 /// What the files of a log must be.
 #[derive(Debug)]
@@ -94,7 +94,9 @@ impl Presence {
         let Extent { dir, first, current, .. } = log;
         require(&current.path, self.inode)?;
         require(&self.companion, None)?;
-        (first.segment..current.number).try_for_each(|number| require(&segment::path(dir, number), None))?;
+        for number in first.segment..current.number {
+            require(&segment::path(dir, number), None)?;
+        }
         if first.segment > 1 && matches!(compaction::find(dir), Ok(None)) {
             return Err(Error::lost(&compaction::path(dir, first)));
         }

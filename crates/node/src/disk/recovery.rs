@@ -8,14 +8,13 @@ use std::vec;
 use bytes::{Buf, Bytes};
 
 use super::appender::Appender;
-use super::compaction;
-use super::end;
 use super::error::Error;
 use super::frame::{self, LogOffset, Rest, Scan};
 use super::log::Log;
 use super::options::Options;
 use super::segment::{self, Access, Removing, Segment};
 use super::traffic::{Fill, Traffic};
+use super::{compaction, end};
 
 /// An incomplete write at the end of the log (a torn tail), which recovery overwrote with zeros.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -145,7 +144,9 @@ impl Recovery {
         if self.failed {
             return Err(Error::Failed { dir: self.dir });
         }
-        self.by_ref().try_for_each(|record| record.map(drop))?;
+        for record in self.by_ref() {
+            record.map(drop)?;
+        }
         let dir = self.dir;
         let last_frame = self.segment.as_ref().and_then(|read| {
             self.buffer[read.last_frame..read.end].first_chunk().map(|header| (read.last_frame as u64, *header))
@@ -203,7 +204,8 @@ impl Recovery {
 
     fn read_segment(&mut self) -> Result<(), Error> {
         let Some(number) = self.numbers.next() else { return Ok(()) };
-        let (is_first, is_last) = (number == self.first.segment, self.numbers.as_slice().is_empty());
+        let is_first = number == self.first.segment;
+        let is_last = self.numbers.as_slice().is_empty();
         let segment = Segment::open(&self.dir, number, self.access)?;
         let corrupt = |offset, why| Error::Corrupt { file: segment.path.clone(), offset, why };
         // Check that this segment continues the previous one. Skip the check if compaction has removed the previous segment.
@@ -270,7 +272,8 @@ impl Iterator for Recovery {
 /// Zeroes any torn tail of the last segment, restores the segment's size and makes its content durable.
 fn repair_tail(read: &ScannedSegment, buffer: &[u8]) -> Result<Option<Cut>, Error> {
     let ScannedSegment { segment, file_len, last_frame, end, torn } = read;
-    let (offset, file_len) = (*end as u64, *file_len);
+    let offset = *end as u64;
+    let file_len = *file_len;
     let mut cut = None;
     if *torn || file_len > segment.size {
         let used = buffer.iter().rposition(|&byte| byte != 0).map_or(0, |last| last as u64 + 1);
@@ -281,7 +284,8 @@ fn repair_tail(read: &ScannedSegment, buffer: &[u8]) -> Result<Option<Cut>, Erro
         cut = Some(Cut { file, offset, bytes });
     }
     if file_len < segment.size {
-        let (file, size) = (segment.path.display(), segment.size);
+        let file = segment.path.display();
+        let size = segment.size;
         tracing::warn!(%file, file_len, size, "the last segment was too short, and is filled with zeros again");
     }
     if cut.is_some() || file_len != segment.size {

@@ -5,11 +5,10 @@
 //! write a snapshot immediately. After the snapshot, the log removes its old segments and creates the reserve file again. If there is too
 //! little space for that file, the log cannot recover when the disk next fills up.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::{fs, io};
 
 use netbelt_os::disk::allocate;
 use tokio::sync::Notify;
@@ -88,7 +87,8 @@ impl ReserveFile {
     }
 
     pub(super) const fn on_compaction(&mut self) {
-        (self.needs_size_check, self.is_released) = (true, false);
+        self.needs_size_check = true;
+        self.is_released = false;
     }
 
     pub(super) fn is_too_large(&self) -> bool {
@@ -103,7 +103,8 @@ impl ReserveFile {
         } else if !self.is_released && !self.is_resizing() {
             self.free_at_refill = self.free_at_refill.min(free_bytes);
             if free_bytes - self.free_at_refill >= self.target_bytes() + self.segment_bytes {
-                (self.free_at_refill, self.needs_size_check) = (free_bytes, true);
+                self.free_at_refill = free_bytes;
+                self.needs_size_check = true;
                 self.resize_if_needed();
             }
         }
@@ -120,7 +121,8 @@ impl ReserveFile {
         if wanted == self.reserve.bytes() {
             return;
         }
-        let (path, reserve) = (self.path.clone(), self.reserve.clone());
+        let path = self.path.clone();
+        let reserve = self.reserve.clone();
         let work = move |throttle: &Throttle| match resize(&path, wanted, || throttle.pause(LOG_FILL_PAUSE)) {
             Ok(()) => reserve.0.reserved_bytes.store(wanted, Ordering::Relaxed),
             Err(error) => tracing::warn!(

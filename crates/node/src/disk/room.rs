@@ -31,7 +31,8 @@ impl DiskRoom {
         snapshot_bytes: u64,
         max_stored_bytes: Option<u64>,
     ) -> io::Result<Option<Self>> {
-        let (space, device) = (rustix::fs::statvfs(dir)?, dir.metadata()?.dev());
+        let space = rustix::fs::statvfs(dir)?;
+        let device = dir.metadata()?.dev();
         let disk = netbelt_os::machine::boot_id().map(|boot| format!("{:08x}-{device:x}", crc32c::crc32c(&boot)));
         let free_bytes = space.f_bavail.saturating_mul(space.f_frsize);
         Ok((space.f_blocks > 0).then_some(Self { disk, free_bytes, reserve_bytes, snapshot_bytes, max_stored_bytes }))
@@ -58,7 +59,7 @@ pub(crate) fn shortage(nodes: &[(String, DiskRoom)], bytes: u64) -> Option<Strin
     }
     nodes.iter().find_map(|(id, room)| {
         let sharing =
-            || nodes.iter().filter(|(other, its)| other == id || room.disk.is_some() && its.disk == room.disk);
+            || nodes.iter().filter(|(other, its)| other == id || (room.disk.is_some() && its.disk == room.disk));
         let needed = sharing().map(|(_, room)| room.needed(bytes)).fold(0, u64::saturating_add);
         let names = sharing().map(|(id, _)| id.as_str()).collect::<Vec<_>>().join(", ");
         let free = room.free_bytes;

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crc32c::crc32c;
+use netbelt_base::atomic_file::dir_of;
 
 use super::background::{Background, Throttle};
 use super::error::Error;
@@ -19,7 +20,6 @@ use super::frame::{Seal, ZEROS};
 use super::options::Options;
 use super::traffic::Fill;
 use crate::net::private;
-use netbelt_base::atomic_file::dir_of;
 
 /// Delay after each 256 KiB of zeros while a segment is preallocated. The delay keeps client writes from waiting long for the disk.
 /// Preallocation then takes 150 ms per segment, which is still much faster than a snapshot can fill a segment.
@@ -71,8 +71,10 @@ pub(super) struct Segment {
 impl Segment {
     /// Turns the preallocated file into the segment with this `number`. `chain` is the checksum of the previous segment's last frame.
     pub(super) fn create(dir: &Path, file: File, number: u64, options: Options, chain: u32) -> Result<Segment, Error> {
-        let (path, next) = (path(dir, number), dir.join(NEXT));
-        let (size, salt) = (options.segment_bytes, options.salt);
+        let path = path(dir, number);
+        let next = dir.join(NEXT);
+        let size = options.segment_bytes;
+        let salt = options.salt;
         file.write_all_at(&header(number, salt, size, chain), 0).map_err(Error::io("write to", &next))?;
         file.sync_data().map_err(Error::io("make durable", &next))?;
         fs::rename(&next, &path).map_err(Error::io("rename the next segment to", &path))?;
@@ -110,7 +112,8 @@ impl Segment {
         if header[FORMAT_AT] != FORMAT || !Options::is_valid_segment_size(size) {
             return Err(corrupt(FORMAT_AT, "the segment's header has invalid values"));
         }
-        let (chain, seal) = (u32_at(&header, CHAIN_AT), Seal::new(u64_at(&header, SALT_AT), number));
+        let chain = u32_at(&header, CHAIN_AT);
+        let seal = Seal::new(u64_at(&header, SALT_AT), number);
         Ok(Segment { file, path, number, size, chain, seal })
     }
 

@@ -65,7 +65,8 @@ mod tests {
 
     #[test]
     fn zeros_are_omitted_only_if_no_small_write_waits() {
-        let (segment, chunk) = (16 << 20, 256 << 10);
+        let segment = 16 << 20;
+        let chunk = 256 << 10;
         let cases: [(&str, &[(u64, u64)], _); 7] = [
             ("small writes", &[(16 << 10, 0)], Fill::Zeros),
             ("large writes", &[(200 << 10, 0), (5 << 10, 0)], Fill::Allocate),
@@ -87,9 +88,12 @@ mod tests {
 
     #[test]
     fn zeros_ahead_follow_small_writes_also_during_a_snapshot() {
-        let (mut traffic, chunk) = (Traffic::default(), 256 << 10);
+        let mut traffic = Traffic::default();
+        let chunk = 256 << 10;
         let mut after = |frames: &[(u64, u64)]| {
-            frames.iter().cycle().take(100).for_each(|(bytes, bulk_bytes)| traffic.on_frame(*bytes, *bulk_bytes));
+            for (bytes, bulk_bytes) in frames.iter().cycle().take(100) {
+                traffic.on_frame(*bytes, *bulk_bytes);
+            }
             traffic.zeros_ahead()
         };
         assert_eq!(after(&[(chunk, chunk), (300, 0)]), ZEROS_AHEAD);

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
+use netbelt_wire::node_id::NodeId;
 use serde::Deserialize;
 
 use super::exchange::memory::Memory;
 use crate::http::exchange::request::{from_json, node_id};
 use crate::reply::{Refusal, Reply, json};
-use netbelt_wire::node_id::NodeId;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -179,7 +179,7 @@ impl FromStr for BootHistory {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
+    use std::{assert_matches, fs};
 
     use super::*;
 
@@ -189,7 +189,8 @@ mod tests {
 
     #[test]
     fn boot_histories_diverge_after_directory_is_copied() {
-        let (dir, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let dir = tempfile::tempdir().unwrap();
+        let copy = tempfile::tempdir().unwrap();
         BootHistory::begin(dir.path(), RandomId(11)).unwrap();
         BootHistory::begin(dir.path(), RandomId(12)).unwrap();
         fs::copy(dir.path().join(STARTS), copy.path().join(STARTS)).unwrap();
@@ -262,7 +263,7 @@ mod tests {
         let file = dir.path().join(STARTS);
         fs::write(&file, r#"{"format":2,"whatever":"it holds"}"#).unwrap();
         let result = BootHistory::begin(dir.path(), RandomId(1));
-        assert!(matches!(result, Err(DataDirError::Newer { path, format: 2, .. }) if path == file));
+        assert_matches!(result, Err(DataDirError::Newer { path, format: 2, .. }) if path == file);
         for damaged in ["", "{", r#"{"format":1,"number":0,"marks":["00000000000000aa"]}"#] {
             fs::write(&file, damaged).unwrap();
             assert!(

@@ -9,12 +9,12 @@
 //! has data. A peer without data can have an id too, because an earlier release stored one, but such an id is never adopted. Two nodes
 //! reject each other if both have data and their ids differ.
 
-use netbelt_os::lock::Mutex;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::MutexGuard;
 
+use netbelt_os::lock::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::files::{self, CLUSTER, DataDirError};
@@ -139,6 +139,8 @@ impl FromStr for ClusterInfo {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn info(id: u64, has_data: bool) -> ClusterInfo {
@@ -164,7 +166,7 @@ mod tests {
         let error = again.check("n1", "n2", Some(info(10, true))).unwrap_err();
         assert!(error.contains(dir.path().to_str().unwrap()) && error.contains("000000000000000a"), "{error}");
         std::fs::write(dir.path().join(CLUSTER), "{").unwrap();
-        assert!(matches!(Cluster::open(dir.path(), true), Err(DataDirError::Damaged { .. })));
+        assert_matches!(Cluster::open(dir.path(), true), Err(DataDirError::Damaged { .. }));
     }
 
     #[test]

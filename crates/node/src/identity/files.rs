@@ -4,12 +4,12 @@ use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
+use netbelt_base::atomic_file::AtomicFile;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use crate::net::private;
-use netbelt_base::atomic_file::AtomicFile;
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -104,7 +104,9 @@ pub(super) fn is_harmless(entry: &fs::DirEntry, is_etcd: bool) -> bool {
     };
     let name = entry.file_name();
     let stops_etcd = name == SNAP && entry.path().is_file();
-    HARMLESS.iter().any(|harmless| name == *harmless) || stops_etcd || is_etcd && (name == ".keep" || is_empty_folder())
+    HARMLESS.iter().any(|harmless| name == *harmless)
+        || stops_etcd
+        || (is_etcd && (name == ".keep" || is_empty_folder()))
 }
 
 /// Reads a JSON file, or returns `None` if it is missing. Fails if the file's format is newer than `known`.

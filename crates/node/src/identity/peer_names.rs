@@ -26,7 +26,7 @@ impl PeerNames {
     /// Fails if the file is damaged, or if a newer version wrote it.
     pub fn open(dir: &Path) -> Result<Self, DataDirError> {
         let file: Option<File> = files::read_json(&dir.join(NAMES), FORMAT)?;
-        Ok(Self { dir: dir.to_owned(), names: file.map(|file| file.names).unwrap_or_default() })
+        Ok(Self { dir: dir.to_owned(), names: file.map_or_default(|file| file.names) })
     }
 
     /// Returns the last known name of the peer at `addr`.
@@ -52,6 +52,8 @@ impl PeerNames {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -62,6 +64,6 @@ mod tests {
         names.set(BTreeMap::from([("node2:4000".to_owned(), "node-2".to_owned())])).unwrap();
         assert_eq!(PeerNames::open(dir.path()).unwrap().of("node2:4000"), Some("node-2"));
         std::fs::write(dir.path().join(NAMES), "{").unwrap();
-        assert!(matches!(PeerNames::open(dir.path()), Err(DataDirError::Damaged { .. })));
+        assert_matches!(PeerNames::open(dir.path()), Err(DataDirError::Damaged { .. }));
     }
 }

@@ -14,7 +14,8 @@ pub(crate) struct Named<'a>(pub(crate) &'static str, pub(crate) &'a [u8]);
 
 impl Serialize for Named<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (Self(name, bytes), mut map) = (*self, serializer.serialize_map(Some(1))?);
+        let Self(name, bytes) = *self;
+        let mut map = serializer.serialize_map(Some(1))?;
         match str::from_utf8(bytes) {
             Ok(text) => map.serialize_entry(name, text)?,
             Err(_) => map.serialize_entry(

@@ -3,14 +3,14 @@
 use hyper::StatusCode;
 use hyper::body::Bytes;
 use hyper::header::{ETAG, HeaderValue};
+use netbelt_protocols::kv::command::{Outcome, Versioned};
+use netbelt_protocols::kv::leases::LeaseId;
+use netbelt_protocols::kv::record;
 use serde::Serialize;
 
 use super::binary::Named;
 use crate::http::exchange::memory::Memory;
 use crate::reply::{Refusal, Reply, json, of_type};
-use netbelt_protocols::kv::command::{Outcome, Versioned};
-use netbelt_protocols::kv::leases::LeaseId;
-use netbelt_protocols::kv::record;
 
 /// The bytes that escapes can add to a page of several keys.
 const MAX_PAGE_ESCAPES: usize = 6 << 20;
@@ -90,7 +90,7 @@ pub(crate) fn deleted(key: &Bytes, existed: bool) -> Reply {
 /// Returns the error response to a write that changed nothing.
 pub(crate) fn not_written(memory: &Memory, key: &Bytes, outcome: &Outcome) -> Reply {
     let condition_failed = |current: Option<&Versioned>, omitted: bool, earlier| {
-        let value = current.filter(|_| !omitted).map(|current| Value::Known(Named("value", &current.value)));
+        let value = if !omitted { current.map(|current| Value::Known(Named("value", &current.value))) } else { None };
         let body = ConditionFailed {
             error: "condition failed",
             key: Named("key", key),

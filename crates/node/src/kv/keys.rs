@@ -7,15 +7,15 @@ use hyper::StatusCode;
 use hyper::body::Bytes;
 use hyper::header::{HeaderMap, IF_MATCH, IF_NONE_MATCH};
 use netbelt_client::http::IDEMPOTENCY_KEY;
+use netbelt_protocols::kv::command::{Condition, SessionId};
+use netbelt_protocols::kv::leases::LeaseId;
+use netbelt_protocols::kv::txn::Lifetime;
+use netbelt_wire::defaults::{LIST_LIMIT, MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_LIST_LIMIT, MAX_VALUE_BYTES};
 use serde::Deserialize;
 
 use super::binary::{optional, required};
 use crate::http::exchange::request::{Parameters, from_json, percent_bytes, percent_decode};
 use crate::reply::Refusal;
-use netbelt_protocols::kv::command::{Condition, SessionId};
-use netbelt_protocols::kv::leases::LeaseId;
-use netbelt_protocols::kv::txn::Lifetime;
-use netbelt_wire::defaults::{LIST_LIMIT, MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_LIST_LIMIT, MAX_VALUE_BYTES};
 
 /// The body of `POST /kv`.
 pub(crate) struct Set {
@@ -29,8 +29,10 @@ pub(crate) struct Set {
 pub(crate) fn parse_set_body(body: &Bytes, in_headers: Option<Condition>) -> Result<Set, Refusal> {
     let SetBody { key, key_base64, value, value_base64, if_value, if_value_base64, ttl, lease } = from_json(body)?;
     let [key, value] = [key, value].map(|text| text.map(|text| text.into_bytes(body)));
-    let (key, value) = (required("key", key, key_base64)?, required("value", value, value_base64)?);
-    let (key, value) = (checked_key(key)?, checked_value(value)?);
+    let key = required("key", key, key_base64)?;
+    let value = required("value", value, value_base64)?;
+    let key = checked_key(key)?;
+    let value = checked_value(value)?;
     let absent = (if_value == Some(None)).then_some(Condition::Absent);
     let expected = optional("if_value", if_value.flatten(), if_value_base64)?.map(checked_value).transpose()?;
     let mut conditions = [in_headers, absent, expected.map(Condition::Value)].into_iter().flatten();
@@ -138,7 +140,8 @@ pub(crate) fn condition_of(headers: &HeaderMap) -> Result<Option<Condition>, Ref
     let refuse = |message| Err(Refusal::bad_request(message));
     // A request has few headers, so a scan is faster than a lookup.
     let mut conditions = headers.iter().filter(|(name, _)| **name == IF_MATCH || **name == IF_NONE_MATCH);
-    let (first, second) = (conditions.next(), conditions.next());
+    let first = conditions.next();
+    let second = conditions.next();
     match first {
         _ if second.is_some() => Err(two_conditions()),
         None => Ok(None),

@@ -1,7 +1,8 @@
 //! Logs that a store is nearly full, or full.
 
-use netbelt_os::lock::Mutex;
 use std::fmt::Display;
+
+use netbelt_os::lock::Mutex;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum State {

@@ -6,12 +6,12 @@
 //!
 //! Its pulses (`net::pulse`) update the second number. A member without this header prevents the growth.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::sync::MutexGuard;
 use std::time::Duration;
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
+use netbelt_os::lock::Mutex;
 use netbelt_protocols::memory::HistoryRoom;
 use netbelt_wire::node_id::NodeId;
 

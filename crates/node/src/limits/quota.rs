@@ -8,7 +8,6 @@
 //! The smallest given limit applies. Without one, the data must fit the smallest memory and the smallest volume. A node stores what its
 //! peers have stated, so that a small member is protected while it is down. If its volume grows, it dials its peers again.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -17,6 +16,8 @@ use std::sync::MutexGuard;
 use std::{fmt, fs};
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
+use netbelt_base::atomic_file::AtomicFile;
+use netbelt_os::lock::Mutex;
 use netbelt_protocols::memory::DataSize;
 use netbelt_wire::node_id::NodeId;
 use tokio::sync::watch;
@@ -29,7 +30,6 @@ use crate::identity::files::LIMITS;
 use crate::net::header::parse_header;
 use crate::net::setting_names::SettingNames;
 use crate::reply::Refusal;
-use netbelt_base::atomic_file::AtomicFile;
 
 const HEADER: HeaderName = HeaderName::from_static("netbelt-max-data");
 const VOLUME: HeaderName = HeaderName::from_static("netbelt-volume");
@@ -258,7 +258,9 @@ impl Quota {
             size,
             bound: if stated == Stated::Given(data) { Bound::Given(self.option, of) } else { Bound::Memory(of) },
         };
-        if let Some((volume, of)) = volume.filter(|_| stated == Stated::FromMemory(data)) {
+        if let Some((volume, of)) = volume
+            && stated == Stated::FromMemory(data)
+        {
             usage.limit_on_disk(data_on_volume(volume), of);
         }
         usage
@@ -282,7 +284,8 @@ mod tests {
 
     #[test]
     fn smallest_limit_of_a_member_applies_and_survives_a_restart() {
-        let (dir, [n1, n2, n3, n4]) = (tempfile::tempdir().unwrap(), [1, 2, 3, 4].map(NodeId::numbered));
+        let dir = tempfile::tempdir().unwrap();
+        let [n1, n2, n3, n4] = [1, 2, 3, 4].map(NodeId::numbered);
         let quota = Quota::open(n1, None, dir.path(), Some(300));
         quota.record(n2, capacity(Stated::FromMemory(20), None));
         quota.record(n3, capacity(Stated::FromMemory(10), Some(200)));
@@ -298,7 +301,8 @@ mod tests {
 
     #[test]
     fn given_limit_overrides_those_from_memory_and_volumes() {
-        let (dir, [n1, n2, n3]) = (tempfile::tempdir().unwrap(), [1, 2, 3].map(NodeId::numbered));
+        let dir = tempfile::tempdir().unwrap();
+        let [n1, n2, n3] = [1, 2, 3].map(NodeId::numbered);
         let quota = Quota::open(n1, Some(500), dir.path(), None);
         quota.record(n2, capacity(Stated::FromMemory(20), Some(30)));
         assert_eq!(limit(&quota, 3), (500, Bound::Given("--max-data", n1)));

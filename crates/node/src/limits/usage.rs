@@ -39,14 +39,17 @@ impl Usage {
         let in_memory = (u128::from(limit) * u128::from(self.size.memory)).checked_div(self.size.on_disk.into());
         let in_memory = in_memory.map_or(limit, |bytes| u64::try_from(bytes).unwrap_or(u64::MAX));
         if in_memory < self.max_data_bytes {
-            (self.max_data_bytes, self.bound) = (in_memory, Bound::Volume(of));
+            self.max_data_bytes = in_memory;
+            self.bound = Bound::Volume(of);
         }
     }
 
     /// The alarm lowers the limit to 0.
     pub(crate) const fn with_alarm(mut self, has_alarm: bool) -> Self {
         if has_alarm {
-            (self.max_data_bytes, self.limits.data, self.bound) = (0, 0, Bound::Alarm);
+            self.max_data_bytes = 0;
+            self.limits.data = 0;
+            self.bound = Bound::Alarm;
         }
         self
     }
@@ -90,7 +93,8 @@ impl Usage {
 
 impl fmt::Display for Usage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (data, limit) = (size(self.data_bytes), size(self.limits.data));
+        let data = size(self.data_bytes);
+        let limit = size(self.limits.data);
         match self.bound {
             Bound::Alarm => f.write_str("a client has raised the alarm NOSPACE. Run etcdctl alarm disarm"),
             Bound::Given(option, node) => write!(

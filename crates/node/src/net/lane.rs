@@ -3,13 +3,13 @@
 //! The task that sends a message writes directly to the socket, as much as fits without blocking. A background task writes the rest. Waking
 //! the background task for every write would be slower.
 
-use netbelt_os::lock::Mutex;
 use std::convert::Infallible;
 use std::io;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
+use netbelt_os::lock::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
@@ -113,7 +113,8 @@ impl Lane {
 
     /// Uses `stream` from this call on, until the returned future fails or is dropped. The future sends what [`Lane::flush`] has left.
     pub(super) fn connect(&self, stream: TcpStream, session: Session) -> impl Future<Output = io::Error> {
-        let (stream, key_removed) = (Arc::new(stream), session.key_removed());
+        let stream = Arc::new(stream);
+        let key_removed = session.key_removed();
         *self.queue() = Queue { stream: Some(Arc::clone(&stream)), session, ..Queue::default() };
         let connected = Connected(self);
         async move {

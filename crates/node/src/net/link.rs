@@ -6,7 +6,6 @@
 //! Between the nodes of netbelt's tools, a link has a second connection, so that signs of life do not wait behind large messages, or for
 //! the retransmission of their packets.
 
-use netbelt_os::lock::Mutex;
 use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
@@ -15,6 +14,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use netbelt_base::backoff::Backoff;
+use netbelt_base::noise::SessionError;
+use netbelt_os::lock::Mutex;
+use netbelt_protocols::protocol::{PART_BYTES, Protocol, Report};
+use netbelt_wire::defaults::{LINK_STABLE_AFTER, RECONNECT};
+use netbelt_wire::{Wire, WireError};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -26,11 +31,6 @@ use super::driver::{Handle, Stopped};
 use super::lane::{Lane, LaneKind};
 use super::pulse::{Exchange, Pulse, Urgent};
 use super::session::Session;
-use netbelt_base::backoff::Backoff;
-use netbelt_base::noise::SessionError;
-use netbelt_protocols::protocol::{PART_BYTES, Protocol, Report};
-use netbelt_wire::defaults::{LINK_STABLE_AFTER, RECONNECT};
-use netbelt_wire::{Wire, WireError};
 
 /// A near peer is unreachable once the link to it has been down for this time. A shorter gap is a reconnect.
 pub(crate) const UNREACHABLE_AFTER: Duration = Duration::from_secs(1);

@@ -1,12 +1,14 @@
 //! Keeps one outgoing connection (a link) to each peer as the members of the cluster change.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
+use netbelt_os::lock::Mutex;
+use netbelt_protocols::protocol::{Audience, Observation, Protocol, Report};
+use netbelt_wire::Wire;
 use prometheus_client::metrics::histogram::Histogram;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -14,8 +16,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::driver::{CONFIRM_INTERVAL, Handle};
 use super::link::{Outbox, Sign};
 use super::transport::Transport;
-use netbelt_protocols::protocol::{Audience, Observation, Protocol, Report};
-use netbelt_wire::Wire;
 
 /// A driver that has not run for this time, beyond one heartbeat interval, is stuck. Its pulses then stop counting as contact.
 const DRIVER_STUCK: Duration = Duration::from_secs(1);
@@ -71,7 +71,8 @@ impl<P: Copy + Ord> Links<P> {
         self.0.received_bytes.lock().retain(|peer, count| wanted.contains_key(peer) || Arc::strong_count(count) > 1);
         for (peer, addr) in wanted {
             links.entry(*peer).or_insert_with(|| {
-                let (outbox, up) = (Arc::new(Outbox::default()), CancellationToken::new());
+                let outbox = Arc::new(Outbox::default());
+                let up = CancellationToken::new();
                 let kept = keep_up(*peer, addr.clone(), Arc::clone(&outbox));
                 let until = up.clone();
                 tokio::spawn(async move { until.run_until_cancelled(kept).await });
@@ -106,10 +107,12 @@ impl<P: Copy + Ord> Links<P> {
     fn send_pulses(&self, heartbeat: Duration) {
         let pulsing = self.0.pulsing.lock();
         let is_stuck = pulsing.confirmed_at.elapsed() > heartbeat + DRIVER_STUCK;
-        let (outboxes, audience, spare_disk) = (pulsing.outboxes.clone(), pulsing.audience, pulsing.spare_disk);
+        let outboxes = pulsing.outboxes.clone();
+        let audience = pulsing.audience;
+        let spare_disk = pulsing.spare_disk;
         // A follower that computes is not waiting for its leader.
         let is_idle = pulsing.confirmed_at.elapsed() / 2 < heartbeat + CONFIRM_INTERVAL;
-        let report = pulsing.report.filter(|_| is_idle);
+        let report = if is_idle { pulsing.report } else { None };
         drop(pulsing);
         for (peer, outbox) in outboxes {
             outbox.send_pulse(!is_stuck && audience.contains(&peer), report, spare_disk);
@@ -146,7 +149,9 @@ impl<P: Copy + Ord> Links<P> {
                 }
                 if pulse.is_contact {
                     self.observe(Observation::Pulse(from));
-                    pulse.report.into_iter().for_each(|report| self.observe(Observation::Report(from, report)));
+                    if let Some(report) = pulse.report {
+                        self.observe(Observation::Report(from, report));
+                    }
                 }
             }
         }
@@ -205,12 +210,16 @@ impl<P: Protocol<Message: Wire>> Transport<P> for Links<P::Peer> {
 
     /// Sends the queued messages immediately, or as soon as each socket is writable.
     fn flush(&mut self) {
-        self.lock().values().for_each(|link| link.outbox.flush());
+        for link in self.lock().values() {
+            link.outbox.flush();
+        }
     }
 
     fn confirm_audience(&mut self, audience: Audience<P::Peer>, report: Option<Report>) {
         let mut pulsing = self.0.pulsing.lock();
-        (pulsing.audience, pulsing.report, pulsing.confirmed_at) = (audience, report, Instant::now());
+        pulsing.audience = audience;
+        pulsing.report = report;
+        pulsing.confirmed_at = Instant::now();
     }
 }
 
@@ -263,7 +272,8 @@ mod tests {
     #[tokio::test]
     async fn links_are_updated_when_peers_or_addresses_change() {
         let links = Links::<u8>::default();
-        let (kept, started) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+        let kept = Arc::new(AtomicUsize::new(0));
+        let started = Arc::new(AtomicUsize::new(0));
         let keep = |_, _, _| {
             kept.fetch_add(1, Ordering::Relaxed);
             started.fetch_add(1, Ordering::Relaxed);

@@ -86,7 +86,7 @@ impl<S: Copy + Eq> MemberAddrs<S> {
         let owned = given.map(str::to_owned);
         let (preferred, hint) = if is_hint { (None, owned.clone()) } else { (owned.clone(), None) };
         let is_new = preferred.is_some() && given != stored.given.as_deref().or(first);
-        if is_new || moved && !is_at_same_addr && given.is_some() {
+        if is_new || (moved && !is_at_same_addr && given.is_some()) {
             let earlier = [first, logged.filter(|_| logged != first)].into_iter().filter(|addr| *addr != given);
             let replaced = earlier.flatten().filter(|_| logged.is_some()).map(str::to_owned).collect();
             stored = StoredAddrs { given: owned, replaced, moved: moved || stored.moved, ..StoredAddrs::default() };
@@ -102,7 +102,10 @@ impl<S: Copy + Eq> MemberAddrs<S> {
     pub(crate) fn ordered<'a>(&'a self, logged: Option<&'a str>) -> Vec<&'a str> {
         let StoredAddrs { given, reported, behind, .. } = &self.stored;
         let reported = reported.as_deref();
-        if let Some(tunnel) = self.preferred().filter(|_| behind.is_some() && behind.as_deref() == reported) {
+        if let Some(tunnel) = self.preferred()
+            && behind.is_some()
+            && behind.as_deref() == reported
+        {
             return vec![tunnel];
         }
         let sources = [
@@ -166,7 +169,8 @@ impl<S: Copy + Eq> MemberAddrs<S> {
     }
 
     pub(crate) fn avoid(&mut self, replaced: Vec<String>) {
-        (self.stored.replaced, self.stored.moved) = (replaced, true);
+        self.stored.replaced = replaced;
+        self.stored.moved = true;
     }
 
     /// Returns the address that the log should get if `logged` fails. `may_be_ahead` means that the operator may have set `logged` for a
@@ -194,7 +198,8 @@ impl<S: Copy + Eq> MemberAddrs<S> {
         if has_changed && self.reached() != Some(start) {
             self.found = None;
         }
-        (self.reporter, self.has_reported) = (Some(start), true);
+        self.reporter = Some(start);
+        self.has_reported = true;
         self.detect_tunnel();
     }
 
@@ -220,13 +225,16 @@ impl<S: Copy + Eq> MemberAddrs<S> {
     /// Handles a change of the log's address. A `working` link stays, because etcd's operators update an address before they move the
     /// member, and the commit may need that member.
     pub(crate) fn on_logged(&mut self, working: Option<String>) {
-        (self.has_reported, self.has_moved, self.found) = (false, false, working);
+        self.has_reported = false;
+        self.has_moved = false;
+        self.found = working;
     }
 
     /// Handles the removal of the member, whose name may return at any address.
     pub(crate) fn on_removed(&mut self) {
         self.on_logged(None);
-        (self.stored, self.reached) = (StoredAddrs { given: self.preferred.clone(), ..StoredAddrs::default() }, None);
+        self.stored = StoredAddrs { given: self.preferred.clone(), ..StoredAddrs::default() };
+        self.reached = None;
     }
 }
 

@@ -12,10 +12,9 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use tokio::time::Instant;
-
 use netbelt_protocols::protocol::Report;
 use netbelt_wire::WireError;
+use tokio::time::Instant;
 
 const PULSE: u8 = 0;
 const MESSAGE: u8 = 1;
@@ -76,7 +75,9 @@ impl Pulse {
             out.put_u64(report.bytes);
             out.put_u64(report.delay.map_or(u64::MAX, micros));
         }
-        self.spare_disk.into_iter().for_each(|bytes| out.put_u64(bytes));
+        if let Some(bytes) = self.spare_disk {
+            out.put_u64(bytes);
+        }
     }
 }
 
@@ -143,7 +144,8 @@ mod tests {
 
     #[test]
     fn round_trip_excludes_time_at_peer_and_is_measured_once() {
-        let (mut near, mut far) = (Exchange::default(), Exchange::default());
+        let mut near = Exchange::default();
+        let mut far = Exchange::default();
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         assert_eq!(far.on_pulse(at(100), transmitted(near.next(at(0), true, None))), None);
@@ -169,7 +171,7 @@ mod tests {
         #[test]
         fn any_frame_is_decoded_or_rejected(tag in 0..3_u8, rest in proptest::collection::vec(proptest::num::u8::ANY, 0..60)) {
             let decoded = Urgent::decode([&[tag], &rest[..]].concat().into());
-            assert_eq!(decoded.is_ok(), tag == MESSAGE || tag == PULSE && rest.len() >= 25);
+            assert_eq!(decoded.is_ok(), tag == MESSAGE || (tag == PULSE && rest.len() >= 25));
             if let Ok(Urgent::Pulse(pulse)) = decoded {
                 assert_eq!(Exchange::default().on_pulse(Instant::now(), pulse), None);
             }
@@ -178,7 +180,8 @@ mod tests {
 
     #[test]
     fn echo_for_earlier_process_is_no_round_trip() {
-        let (mut peer, start) = (Exchange::default(), Instant::now());
+        let mut peer = Exchange::default();
+        let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         peer.on_pulse(at(10), transmitted(Exchange::default().next(at(10), true, None)));
         let mut restarted = Exchange { epoch: at(20), ..Exchange::default() };

@@ -8,14 +8,20 @@
 //! A socket that listens on all addresses responds from the address at which the request arrived. Otherwise the kernel would choose the
 //! source address by the return route, and the peer would reject the response.
 
-use netbelt_os::lock::Mutex;
 use std::io::{self, IoSlice};
 use std::net::{SocketAddr, SocketAddrV6};
 use std::sync::{Arc, MutexGuard};
 
 use bytes::{Bytes, BytesMut};
+use netbelt_base::address::canonical;
+use netbelt_base::bind::{BindError, bind_first};
+use netbelt_os::lock::Mutex;
 use netbelt_os::socket::nonblocking;
 use netbelt_os::udp::{ask_for_destinations, send_batch};
+use netbelt_protocols::protocol::Protocol;
+use netbelt_udp::receiver::{Destination, Details, Receiver, ask_for_buffer};
+use netbelt_wire::Wire;
+use netbelt_wire::defaults::{UDP_RECEIVE_BATCH, UDP_SEND_BATCH};
 use nix::sys::socket::SockaddrStorage;
 use prometheus_client::metrics::counter::Counter;
 use socket2::{Domain, Protocol as SocketProtocol, Type};
@@ -23,12 +29,6 @@ use tokio::net::UdpSocket;
 
 use super::driver::Handle;
 use super::transport::Transport;
-use netbelt_base::address::canonical;
-use netbelt_base::bind::{BindError, bind_first};
-use netbelt_protocols::protocol::Protocol;
-use netbelt_udp::receiver::{Destination, Details, Receiver, ask_for_buffer};
-use netbelt_wire::Wire;
-use netbelt_wire::defaults::{UDP_RECEIVE_BATCH, UDP_SEND_BATCH};
 
 /// Maximum size of a message received over UDP. It is larger than an Ethernet frame, because other programs send messages that large.
 const MAX_MESSAGE_DATAGRAM: usize = 4 << 10;
@@ -82,8 +82,9 @@ impl Udp {
     /// on `[::]` also accepts IPv4.
     pub fn bind(listen: &str, addrs: &[SocketAddr]) -> Result<Self, BindError> {
         let (socket, addr) = bind_first(listen, addrs, |addr| Ok((bind_to(addr)?, addr)))?;
-        let (socket, is_v6, requesters) =
-            (Arc::new(socket), addr.is_ipv6(), addr.ip().is_unspecified().then(Arc::default));
+        let socket = Arc::new(socket);
+        let is_v6 = addr.is_ipv6();
+        let requesters = addr.ip().is_unspecified().then(Arc::default);
         Ok(Self { socket, is_v6, requesters, metrics: UdpMetrics::default(), outbox: Outbox::default() })
     }
 
@@ -134,7 +135,9 @@ impl Udp {
                 if self.requesters.is_some() && handle.inspect(|_| ()).await.is_err() {
                     return Ok(());
                 }
-                self.requesters().into_iter().for_each(|mut requesters| requesters.peers.clear());
+                if let Some(mut requesters) = self.requesters() {
+                    requesters.peers.clear();
+                }
             }
         }
     }

@@ -11,6 +11,7 @@
 
 use hyper::StatusCode;
 use hyper::header::HeaderMap;
+use netbelt_wire::node_id::NodeId;
 
 use super::dial_outcome::{REMOVED, rejection_in};
 use super::hello::{hello_in, introduce};
@@ -19,7 +20,6 @@ use super::upgrade::DialError;
 use crate::identity::known_peers::{Hello, KnownPeers, PeerRejected};
 use crate::identity::random_id::MemberAddr;
 use crate::reply::{Refusal, Reply, error};
-use netbelt_wire::node_id::NodeId;
 
 /// Error message for a peer that sends no identity headers.
 pub(crate) const NO_HELLO: &str =

@@ -2,7 +2,6 @@
 //!
 //! [`Admission`] decides which incoming peers a node accepts. [`Call`] evaluates the response when the node dials a peer.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -12,6 +11,11 @@ use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::{Request, StatusCode};
+use netbelt_os::lock::Mutex;
+use netbelt_protocols::protocol::{Observation, Protocol};
+use netbelt_wire::Wire;
+use netbelt_wire::defaults::LINK_STABLE_AFTER;
+use netbelt_wire::node_id::NodeId;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -23,10 +27,6 @@ use crate::net::lane::LaneKind;
 use crate::net::link::{self, Connection, Outbox, ReceiveError, Sign};
 use crate::net::session::Session;
 use crate::reply::Reply;
-use netbelt_protocols::protocol::{Observation, Protocol};
-use netbelt_wire::Wire;
-use netbelt_wire::defaults::LINK_STABLE_AFTER;
-use netbelt_wire::node_id::NodeId;
 
 const LANE: HeaderName = HeaderName::from_static("netbelt-lane");
 const URGENT: &str = "urgent";
@@ -168,7 +168,9 @@ where
     A: Admission<Peer: Ord + Send> + Send + Sync + 'static,
     P: Protocol<Peer = A::Peer, Message: Wire + Send, Command: Send, Timer: Send> + 'static,
 {
-    let (policy, streams, handle) = (Arc::clone(admission), Arc::clone(streams), handle.clone());
+    let policy = Arc::clone(admission);
+    let streams = Arc::clone(streams);
+    let handle = handle.clone();
     let capacity = Capacity::in_headers(request.headers());
     let offer = Offer::in_headers(request.headers());
     let is_urgent = is_urgent(request.headers());
@@ -180,15 +182,18 @@ where
         }
         let replaced = streams.register(from, lane);
         tracing::debug!("{from} is connected");
-        let (mut screen, received_bytes) = (policy.screen(from).await, policy.links().received_bytes(A::peer(from)));
+        let mut screen = policy.screen(from).await;
+        let received_bytes = policy.links().received_bytes(A::peer(from));
         let screen = move |message: Bytes| {
             received_bytes.fetch_add(message.len() as u64, Ordering::Relaxed);
             screen(message)
         };
         let since = Instant::now();
         let on_sign = |sign| {
-            if let (Sign::Pulse(pulse), Some(offers)) = (sign, policy.quota().and_then(Quota::offers)) {
-                pulse.spare_disk.into_iter().for_each(|bytes| offers.update_disk(from, bytes));
+            if let (Sign::Pulse(pulse), Some(offers)) = (sign, policy.quota().and_then(Quota::offers))
+                && let Some(bytes) = pulse.spare_disk
+            {
+                offers.update_disk(from, bytes);
             }
             policy.links().on_sign(A::peer(from), sign);
         };
@@ -208,10 +213,14 @@ where
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::net::SocketAddr;
     use std::time::Duration;
 
     use bytes::{BufMut, BytesMut};
+    use netbelt_protocols::protocol::{Effects, Input, NoRecord};
+    use netbelt_wire::time::Time;
+    use netbelt_wire::{WireError, at_end};
     use tokio::net::TcpListener;
     use tokio::sync::mpsc;
 
@@ -223,9 +232,6 @@ mod tests {
     use crate::net::driver::Driver;
     use crate::net::links::Links;
     use crate::net::writer::NoJournal;
-    use netbelt_protocols::protocol::{Effects, Input, NoRecord};
-    use netbelt_wire::time::Time;
-    use netbelt_wire::{WireError, at_end};
 
     const TEST_PROTOCOL: PeerProtocol = PeerProtocol { name: "netbelt-parrot", number: 7 };
 
@@ -313,7 +319,8 @@ mod tests {
         listener: TcpListener,
         others: &BTreeMap<NodeId, String>,
     ) -> (Handle<Parrot>, mpsc::UnboundedReceiver<(NodeId, Word)>) {
-        let (own_addr, links) = (ServerAddress::Listening(listener.local_addr().unwrap()), Links::default());
+        let own_addr = ServerAddress::Listening(listener.local_addr().unwrap());
+        let links = Links::default();
         links.set(others, |to, addr: String, outbox: Arc<Outbox>| {
             let own_addr = own_addr.clone();
             async move {
@@ -332,7 +339,8 @@ mod tests {
 
     #[tokio::test]
     async fn peers_connect_only_if_name_and_protocol_match() {
-        let (n1, n2) = (NodeId::numbered(1), NodeId::numbered(2));
+        let n1 = NodeId::numbered(1);
+        let n2 = NodeId::numbered(2);
         let listeners =
             [TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap()];
         let addrs: Vec<SocketAddr> = listeners.iter().map(|listener| listener.local_addr().unwrap()).collect();
@@ -352,7 +360,7 @@ mod tests {
         let own_addr = ServerAddress::Said("n3.example:1".to_owned());
         let n3 = (NodeId::numbered(3), &own_addr, None);
         let other = dial(&addrs[0].to_string(), TEST_PROTOCOL, n3, n2, LaneKind::Main, Plain).await.unwrap_err();
-        assert!(matches!(&other, DialError::Refused { status: StatusCode::MISDIRECTED_REQUEST, .. }), "{other}");
+        assert_matches!(&other, DialError::Refused { status: StatusCode::MISDIRECTED_REQUEST, .. }, "{other}");
         let newer = PeerProtocol { number: 8, ..TEST_PROTOCOL };
         let other = dial(&addrs[0].to_string(), newer, n3, n1, LaneKind::Main, Plain).await.unwrap_err().to_string();
         assert!(other.contains("speaks netbelt-parrot/7") && other.contains("speaks netbelt-parrot/8"), "{other}");

@@ -31,6 +31,13 @@ use hyper::header::{CONNECTION, HOST, HeaderMap, HeaderName, HeaderValue, UPGRAD
 use hyper::upgrade::Upgraded;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use netbelt_base::address::without_zone;
+use netbelt_base::release::{OLDEST_PEER, is_too_old};
+use netbelt_client::http::NEEDS_KEY;
+use netbelt_client::http::dial::{self, ClientStream, Dialled, KeyMismatch};
+use netbelt_client::tls::Keyring;
+use netbelt_wire::defaults::CONNECT_TIMEOUT;
+use netbelt_wire::node_id::NodeId;
 use serde::Serialize;
 use thiserror::Error;
 use tokio::net::TcpStream;
@@ -46,13 +53,6 @@ use crate::net::session::Session;
 use crate::net::setting_names::SettingNames;
 use crate::net::x509;
 use crate::reply::{Refusal, Reply, error, json};
-use netbelt_base::address::without_zone;
-use netbelt_base::release::{OLDEST_PEER, is_too_old};
-use netbelt_client::http::NEEDS_KEY;
-use netbelt_client::http::dial::{self, ClientStream, Dialled, KeyMismatch};
-use netbelt_client::tls::Keyring;
-use netbelt_wire::defaults::CONNECT_TIMEOUT;
-use netbelt_wire::node_id::NodeId;
 
 /// The path that peers dial.
 pub(crate) const PATH: &str = "/peer";
@@ -322,7 +322,8 @@ pub(crate) async fn send_request(
     let sent = Instant::now();
     let response = in_time(addr, sender.send_request(request)).await?.map_err(http)?;
     if let Some(reason) = old_release(to, response.headers()) {
-        let (addr, code) = (addr.to_owned(), Some(OTHER_SETTINGS.to_owned()));
+        let addr = addr.to_owned();
+        let code = Some(OTHER_SETTINGS.to_owned());
         return Err(DialError::Refused { addr, status: StatusCode::UPGRADE_REQUIRED, reason, code });
     }
     let stated =
@@ -357,7 +358,7 @@ pub(crate) async fn read_rejection(addr: &str, response: Response<Incoming>) -> 
     }
     let status = response.status();
     let body = Limited::new(response.into_body(), 4096).collect();
-    let body = in_time(addr, body).await.ok().and_then(Result::ok).map(Collected::to_bytes).unwrap_or_default();
+    let body = in_time(addr, body).await.ok().and_then(Result::ok).map_or_default(Collected::to_bytes);
     let json: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
     let field = |name| json[name].as_str().map(str::to_owned);
     let reason = field("error").unwrap_or_else(|| String::from_utf8_lossy(&body).into_owned());
@@ -399,7 +400,9 @@ pub(crate) fn accept<A: Admission, T>(
 where
     T: Future<Output = ()> + Send,
 {
-    let (id, protocol, peers) = (admission.id(), admission.protocol(), admission.peers_option());
+    let id = admission.id();
+    let protocol = admission.protocol();
+    let peers = admission.peers_option();
     if !is_from_peer(&request, protocol) {
         let offered = offered(&request);
         let what = if protocol.is_name_of(offered) {
@@ -423,7 +426,8 @@ where
     if let Some(why) = old_release(dialler(&request), request.headers()) {
         return Refusal::with_code(StatusCode::UPGRADE_REQUIRED, OTHER_SETTINGS, &why).into_reply();
     }
-    let (from, to) = (dialler(&request), parse_header::<NodeId>(request.headers(), &TO));
+    let from = dialler(&request);
+    let to = parse_header::<NodeId>(request.headers(), &TO);
     if !request.headers().contains_key(TO)
         && let Some(own_headers) = from.and_then(|from| admission.name_query_headers(from))
     {

@@ -8,6 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
+use netbelt_base::bind::BindError;
+use netbelt_base::{address, tcp};
+use netbelt_client::tls::{Key, Keyring, server_addr};
 use netbelt_protocols::replicated::Ask;
 use netbelt_protocols::replicated::json::{InJson, JsonError};
 pub use netbelt_protocols::state_machine::{JsonMachine, StateMachine};
@@ -26,9 +29,6 @@ use crate::raft::start;
 use crate::reply::Refusal;
 pub use crate::runtime::Error;
 use crate::runtime::Site;
-use netbelt_base::bind::BindError;
-use netbelt_base::{address, tcp};
-use netbelt_client::tls::{Key, Keyring, server_addr};
 
 const NAMES: SettingNames = SettingNames {
     peers: "Config::peers",
@@ -169,7 +169,9 @@ impl<S: JsonMachine> Service<S> {
     pub async fn start(mut config: Config) -> Result<Self, Error> {
         let addrs = address::resolve(&config.listen).await.map_err(BindError::Resolve)?;
         config.check(&addrs)?;
-        let (id, stop, released) = (config.id, CancellationToken::new(), CancellationToken::new());
+        let id = config.id;
+        let stop = CancellationToken::new();
+        let released = CancellationToken::new();
         let timing = start::timing(id, config.heartbeat, config.election_timeout);
         timing.validate().map_err(Error::config)?;
         let listener = tcp::bind(&config.listen, &addrs)?;

@@ -25,10 +25,13 @@ pub async fn write_lines(
     // A dump does not show whether its cluster had long versions, and no client of etcd reads these.
     let skip = if is_dump { format!("?min-version={}", skip_target(LONG, unix_time())) } else { String::new() };
     let header = (!force).then(|| ("if-none-match", "*".into()));
-    let (mut writers, mut lines) = (Writers::start(client, on_done), lines.peekable());
+    let mut writers = Writers::start(client, on_done);
+    let mut lines = lines.peekable();
     while lines.peek().is_some() {
-        let (mut body, mut keys, size) = (Vec::new(), 0, writers.batch_bytes());
-        while let Some(line) = lines.next_if(|_| keys == 0 || keys < MAX_LINES && body.len() < size) {
+        let mut body = Vec::new();
+        let mut keys = 0;
+        let size = writers.batch_bytes();
+        while let Some(line) = lines.next_if(|_| keys == 0 || (keys < MAX_LINES && body.len() < size)) {
             body.extend(line);
             body.push(b'\n');
             keys += 1;

@@ -3,13 +3,13 @@
 use std::io;
 use std::path::PathBuf;
 
+use netbelt_base::bind::BindError;
+use netbelt_client::tls::KeyFileError;
 use netbelt_wire::node_id::InvalidNodeId;
 
 use crate::disk;
 use crate::identity::data_dir::DataDirError;
 use crate::identity::known_peers::PeerRejected;
-use netbelt_base::bind::BindError;
-use netbelt_client::tls::KeyFileError;
 
 type Cause = Box<dyn std::error::Error + Send + Sync>;
 

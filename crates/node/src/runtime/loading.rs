@@ -8,6 +8,7 @@ use std::{io, net};
 
 use hyper::Request;
 use hyper::body::Incoming;
+use netbelt_base::threads;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -18,7 +19,6 @@ use crate::http::connection::server::AsyncHandler;
 use crate::http::monitoring::loading;
 use crate::peering::upgrade;
 use crate::reply::Reply;
-use netbelt_base::threads;
 
 /// Connections wait this long for the node itself, so that a small directory causes no error responses.
 const PATIENCE: Duration = Duration::from_millis(300);
@@ -54,7 +54,8 @@ pub(crate) fn serve_during<T>(site: &Site, handler: Loading, load: impl FnOnce()
         for port in &site.ports {
             ports.push((duplicate(&port.listener)?, port.purpose, port.allows_plain, port.certificates.clone()));
         }
-        let (credentials, loaded) = (site.credentials(), loaded.clone());
+        let credentials = site.credentials();
+        let loaded = loaded.clone();
         let serve = async move {
             if loaded.run_until_cancelled(tokio::time::sleep(PATIENCE)).await.is_some() {
                 let register = |(listener, purpose, allows_plain, certificates)| {

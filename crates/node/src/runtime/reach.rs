@@ -2,11 +2,12 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
+use netbelt_base::address::resolve;
+use netbelt_base::interfaces::own_addresses;
+
 use super::waiting::JOIN_REMINDER;
 use crate::net::advertise::{OutOfReach, ServerAddress, local_toward};
 use crate::net::setting_names::SettingNames;
-use netbelt_base::address::resolve;
-use netbelt_base::interfaces::own_addresses;
 
 /// Returns the address that a node advertises before it has reached a peer. If `addr` is a wildcard, the node uses the source address of
 /// the default route. Without a default route, it uses any non-loopback IPv4 address.

@@ -1,5 +1,7 @@
 //! Runs a node of any protocol and shuts it down in the right order.
 
+use netbelt_protocols::protocol::Protocol;
+use netbelt_wire::defaults::DRAIN;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -7,8 +9,6 @@ use crate::disk;
 use crate::net::driver::Driver;
 use crate::net::transport::Transport;
 use crate::net::writer::Journal;
-use netbelt_protocols::protocol::Protocol;
-use netbelt_wire::defaults::DRAIN;
 
 /// Runs `driver` until `stop` is cancelled. `server` must detect this cancellation itself. The shutdown then has three steps:
 /// 1. `on_stop` runs.
@@ -35,7 +35,8 @@ where
     F: FnMut(P::Event),
 {
     let drained = CancellationToken::new();
-    let (drain, end) = (drained.clone(), freeze.clone());
+    let drain = drained.clone();
+    let end = freeze.clone();
     tokio::spawn(async move {
         stop.cancelled().await;
         on_stop.await;

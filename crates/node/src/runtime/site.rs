@@ -1,6 +1,5 @@
 //! What the nodes of all protocols have in common: an identity, a port, a data directory, and the order of their shutdown.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -8,6 +7,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_client::tls::Keyring;
+use netbelt_os::lock::Mutex;
 use netbelt_protocols::protocol::Protocol;
 use netbelt_wire::node_id::NodeId;
 use tokio::net::TcpListener;
@@ -30,7 +31,6 @@ use crate::net::transport::Transport;
 use crate::net::writer::Journal;
 use crate::net::x509::Certificates;
 use crate::peering::roster::{Roster, RosterProtocol, Settings};
-use netbelt_client::tls::Keyring;
 
 /// A node that runs while it is polled, until it has shut down.
 pub type Node = Pin<Box<dyn Future<Output = Result<(), Error>> + Send>>;
@@ -116,7 +116,9 @@ impl Site {
     }
 
     pub(crate) fn open_data_dir(&self, protocol: u32, members: &BTreeMap<String, String>) -> Result<DataDir, Error> {
-        let (tool, id, incarnation) = (self.program, self.id.as_str(), RandomId(entropy()?));
+        let tool = self.program;
+        let id = self.id.as_str();
+        let incarnation = RandomId(entropy()?);
         let claim = Claim { tool, protocol, id, incarnation, members, moved: self.moved };
         let dir = DataDir::open(&self.data_dir, &claim, self.is_etcd)?;
         dir.check_log()?;

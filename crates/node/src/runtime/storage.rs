@@ -76,8 +76,8 @@ pub(crate) fn set_members(
     is_fixed: bool,
     term: u64,
 ) -> Result<(), Error> {
-    let (stored, given): (Vec<_>, Vec<_>) =
-        (dir.first_members().keys().cloned().collect(), members.keys().cloned().collect());
+    let stored: Vec<_> = dir.first_members().keys().cloned().collect();
+    let given: Vec<_> = members.keys().cloned().collect();
     match (stored == given, is_fixed) {
         (true, _) => Ok(()),
         (false, false) => Ok(dir.begin_with(members)?),

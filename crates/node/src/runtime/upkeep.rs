@@ -30,9 +30,13 @@ pub(crate) async fn run<P: Protocol + 'static>(
     if Budget::of_process().is_small() {
         netbelt_heap::map_large_allocations();
     }
-    let (mut data, mut log, mut heap) = (Shrinkage::default(), Shrinkage::default(), Heap::default());
+    let mut data = Shrinkage::default();
+    let mut log = Shrinkage::default();
+    let mut heap = Heap::default();
     loop {
-        let (changed, quota, set_limits) = (quota.changed(), Arc::clone(&quota), set_limits.clone());
+        let changed = quota.changed();
+        let quota = Arc::clone(&quota);
+        let set_limits = set_limits.clone();
         let update = handle.configure(move |machine| {
             let usage = usage(machine, &quota);
             set_limits(machine, &usage);
@@ -41,12 +45,14 @@ pub(crate) async fn run<P: Protocol + 'static>(
         });
         let (bytes, log_bytes) = update.await?;
         if log.has_halved(log_bytes) {
-            (log.peak, heap.trimmed_at) = (log_bytes, 0);
+            log.peak = log_bytes;
+            heap.trimmed_at = 0;
         }
         let has_settled = bytes == data.latest;
         if data.has_halved(bytes) {
             compact().await?; // if this returns early, a long snapshot continues, or one arrives from the leader
-            (data.peak, heap.trimmed_at) = (bytes, 0);
+            data.peak = bytes;
+            heap.trimmed_at = 0;
         } else if has_settled {
             heap.trim();
         }

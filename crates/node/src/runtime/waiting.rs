@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use netbelt_base::address::{LOOK_UP_TIMEOUT, look_up_ahead};
 use netbelt_protocols::protocol::Protocol;
 use netbelt_wire::defaults::JOIN_PAUSE;
 use tokio::time::Instant;
@@ -10,7 +11,6 @@ use super::error::Error;
 use crate::identity::known_peers::KnownPeers;
 use crate::net::driver::{Handle, Stopped};
 use crate::peering::roster::{Roster, RosterProtocol};
-use netbelt_base::address::{LOOK_UP_TIMEOUT, look_up_ahead};
 
 /// How often a node logs why it is still waiting to join. A shorter interval would flood the log.
 pub(crate) const JOIN_REMINDER: Duration = Duration::from_secs(10);

@@ -1,6 +1,5 @@
 //! Gives an entry that was prepared in another directory the group and the ACL that its final directory passes on.
 
-use crate::lock::Mutex;
 use std::fs::File;
 use std::io;
 use std::os::fd::OwnedFd;
@@ -13,6 +12,7 @@ use super::entries::{status, status_at};
 #[cfg(target_os = "linux")]
 use super::linux::attributes as linux;
 use super::owner::{Owner, is_root};
+use crate::lock::Mutex;
 
 const SETGID: u32 = 0o2000;
 
@@ -22,7 +22,8 @@ const SETGID: u32 = 0o2000;
 /// # Errors
 /// `PermissionDenied` means that this user is not in the directory's group. [`create_unnamed`] then helps.
 pub fn inherit(directory: &File, new: &File, is_from_setgid: bool, owner: Option<Owner>) -> io::Result<()> {
-    let (parent, before) = (directory.metadata()?, new.metadata()?);
+    let parent = directory.metadata()?;
+    let before = new.metadata()?;
     if !before.is_dir() && before.nlink() != 1 {
         return Err(io::ErrorKind::InvalidInput.into()); // the owner of its directory may have linked another user's file there
     }

@@ -25,11 +25,6 @@ mod tree_watch;
 mod types;
 mod writers;
 
-#[cfg(target_os = "linux")]
-use linux::file_systems as native;
-#[cfg(target_os = "macos")]
-use macos as native;
-
 pub use attributes::{NO_ATTRIBUTE, copy_attributes, create_alike, lacks_modes, set_mode};
 pub use bell::Bell;
 pub use contents::{
@@ -41,6 +36,10 @@ pub use entries::{
     for_each_entry, has_unique_inode, make_special, open_below, rename, search_flags, short_path, status, status_at,
 };
 pub use heritage::{create_unnamed, inherit, link_unnamed, make_directory};
+#[cfg(target_os = "linux")]
+use linux::file_systems as native;
+#[cfg(target_os = "macos")]
+use macos as native;
 pub use owner::{Owner, give_new_file, give_new_socket, is_root, open_or_create, set_link_owner};
 pub use tree_watch::{Extent, TreeWatch};
 pub use types::{Event, EventKind, Interest, Status};

@@ -26,7 +26,8 @@ pub struct Owner {
 
 /// Changes the owner of a symbolic link. On Linux, it fails if another user has put a file in the link's place.
 pub fn set_link_owner(parent: impl AsFd, name: &[u8], user: Option<u32>, group: Option<u32>) -> io::Result<()> {
-    let (user, group) = (user.map(Uid::from_raw), group.map(Gid::from_raw));
+    let user = user.map(Uid::from_raw);
+    let group = group.map(Gid::from_raw);
     #[cfg(target_os = "linux")]
     if crate::has_linux_calls() {
         let link = openat(parent, name, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?;
@@ -48,7 +49,10 @@ impl Owner {
 
     /// Returns the open parent of `path` with its owner.
     fn around(path: &Path) -> Option<(OwnedFd, Self)> {
-        let parent = Path::new(".").join(path.parent().filter(|_| is_root())?);
+        if !is_root() {
+            return None;
+        }
+        let parent = Path::new(".").join(path.parent()?);
         let parent = open(parent, DIRECTORY, Mode::empty()).ok()?;
         Self::of(&parent, c".").map(|owner| (parent, owner))
     }

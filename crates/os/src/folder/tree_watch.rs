@@ -3,7 +3,6 @@
 //! FSEvents merges the events of a path, and reports writes only when the file is closed (github.com/notify-rs/notify/issues/240). A
 //! report is therefore only a reason to look at a path, and the caller must also scan at intervals.
 
-use crate::lock::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -14,6 +13,7 @@ use notify::event::{CreateKind, ModifyKind, RemoveKind};
 use notify::{Config, ErrorKind, Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher};
 
 use super::bell::Bell;
+use crate::lock::Mutex;
 
 /// More pending paths are replaced by the root.
 const MAX_PENDING: usize = 16_384;
@@ -45,7 +45,9 @@ impl TreeWatch {
         let pending = Arc::new(Mutex::new(Pending::default()));
         let bell = Arc::new(Bell::new()?);
         let on_event = {
-            let (root, pending, bell) = (root.clone(), Arc::clone(&pending), Arc::clone(&bell));
+            let root = root.clone();
+            let pending = Arc::clone(&pending);
+            let bell = Arc::clone(&bell);
             move |event: notify::Result<Event>| {
                 let mut pending = pending.lock();
                 let was_empty = pending.is_empty();
@@ -115,7 +117,9 @@ mod tests {
 
     fn pending_after(events: impl IntoIterator<Item = Event>) -> Vec<(PathBuf, Extent)> {
         let mut pending = Pending::default();
-        events.into_iter().for_each(|event| pending.add(&event, Path::new("/root"), |path| !path.starts_with("own")));
+        for event in events {
+            pending.add(&event, Path::new("/root"), |path| !path.starts_with("own"));
+        }
         pending.paths.into_iter().collect()
     }
 

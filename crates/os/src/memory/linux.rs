@@ -52,7 +52,8 @@ fn cgroup_files(cgroups: &[u8], mounts: &[u8]) -> Vec<PathBuf> {
             b"cgroup" if has_memory(options) => ["memory.limit_in_bytes", "memory.stat"],
             _ => continue,
         };
-        let (root, point) = (unescape(root), unescape(point));
+        let root = unescape(root);
+        let point = unescape(point);
         for line in split(cgroups, b'\n') {
             let [_, controllers, group] = line.splitn(3, |byte| *byte == b':').collect::<Vec<_>>()[..] else {
                 continue;

@@ -5,13 +5,12 @@ mod linux;
 #[cfg(target_os = "macos")]
 mod macos;
 
-use nix::sys::resource::{UsageWho, getrusage};
-use sysinfo::{Pid, ProcessRefreshKind, ProcessesToUpdate, System};
-
 #[cfg(target_os = "linux")]
 use linux as native;
 #[cfg(target_os = "macos")]
 use macos as native;
+use nix::sys::resource::{UsageWho, getrusage};
+use sysinfo::{Pid, ProcessRefreshKind, ProcessesToUpdate, System};
 
 /// What the user can do if [`machine`] returns `None`.
 pub const REMEDY: &str =

@@ -1,6 +1,5 @@
 //! Processes through `/proc`, pidfds and `prctl`.
 
-use crate::lock::Mutex;
 use std::collections::BTreeSet;
 use std::io::Read;
 use std::os::fd::OwnedFd;
@@ -16,6 +15,7 @@ use rustix::process::{
 };
 
 use super::types::{Entry, Exit, Owner, Tasks};
+use crate::lock::Mutex;
 
 pub(super) fn ids() -> Option<impl Iterator<Item = Pid>> {
     let all = fs::read_dir("/proc").ok()?.flatten();
@@ -46,7 +46,8 @@ pub(super) fn younger<T>(convert: impl Fn(Entry, &[u8]) -> T) -> Option<Vec<T>> 
     const UNKNOWN: u64 = 1;
     let mut older = OLDER.lock();
     let own_start = Stat::read(getpid()).map_or(0, |own| own.entry.start_time);
-    let (mut still_older, mut found) = (Vec::new(), Vec::new());
+    let mut still_older = Vec::new();
+    let mut found = Vec::new();
     for directory in fs::read_dir("/proc").ok()?.flatten() {
         let Some(pid) = pid_of(&directory) else { continue };
         let id = (pid.as_raw_pid(), directory.ino());
@@ -86,7 +87,9 @@ impl Stat {
         let fields: Vec<_> = fields.split_ascii_whitespace().collect();
         let alive = !matches!(*fields.first()?, "Z" | "X");
         let number = |at: usize| fields.get(at)?.parse().ok();
-        let (parent, group, session) = (number(1)?, number(2)?, number(3)?);
+        let parent = number(1)?;
+        let group = number(2)?;
+        let session = number(3)?;
         let start_time = fields.get(19)?.parse().ok()?;
         alive.then_some(Self { entry: Entry { pid, parent, group, session, start_time }, foreground: number(5)? })
     }
@@ -118,7 +121,7 @@ fn own_threads(status: &[u8]) -> Option<usize> {
     let status = String::from_utf8_lossy(status);
     let number =
         |name| status.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()?.parse().ok());
-    number("Threads:").filter(|_| number("Uid:") == Some(getuid().as_raw() as usize))
+    if number("Uid:") == Some(getuid().as_raw() as usize) { number("Threads:") } else { None }
 }
 
 pub(super) fn is_ignored(signal: Signal) -> bool {

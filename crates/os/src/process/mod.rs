@@ -20,7 +20,6 @@ use rustix::net::{
     recvmsg, sendmsg,
 };
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
-
 pub use types::{Entry, Exit, Owner, Tasks, has_list};
 
 /// Space for the arguments and the environment of a command (`ARG_MAX`).
@@ -171,7 +170,8 @@ fn message_flags() -> (SendFlags, RecvFlags) {
 
 /// Sends `file` and one byte through a Unix socket.
 pub fn send_descriptor(socket: BorrowedFd<'_>, file: BorrowedFd<'_>) -> io::Result<()> {
-    let (mut space, files) = ([MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))], [file]);
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let files = [file];
     let mut control = SendAncillaryBuffer::new(&mut space);
     control.push(SendAncillaryMessage::ScmRights(&files));
     sendmsg(socket, &[IoSlice::new(&[0])], &mut control, message_flags().0)?;

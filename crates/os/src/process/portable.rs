@@ -61,7 +61,7 @@ pub(super) fn read(pid: Pid) -> Option<(Entry, Vec<u8>)> {
 pub(super) fn command_lines(only: Option<Pid>, owner: Owner) -> Vec<(Pid, Vec<u8>)> {
     let line = |process: &Process| {
         let is_own = process.effective_user_id().is_some_and(|user| **user == geteuid().as_raw());
-        id(process).filter(|_| is_own || owner == Owner::Any).map(|pid| (pid, with_nuls(process.cmd())))
+        if is_own || owner == Owner::Any { id(process).map(|pid| (pid, with_nuls(process.cmd()))) } else { None }
     };
     scan(only, basics().with_cmd(Always).with_user(Always), line).unwrap_or_default()
 }

@@ -20,16 +20,18 @@ fn shell() -> Child {
 
 #[test]
 fn repeated_list_of_younger_processes_has_each_new_child() {
-    for _ in (0..3).filter(|_| has_list()) {
-        let mut child = shell();
-        let all = list_younger(|entry, variables| (entry.pid, variables.to_vec())).unwrap();
-        assert!(
-            has_children()
-                && all
-                    .iter()
-                    .any(|(pid, its)| *pid == Pid::from_child(&child) && (its == b"A=b\0" || !crate::IS_LINUX))
-        );
-        child.kill().and_then(|()| child.wait()).unwrap();
+    if has_list() {
+        for _ in 0..3 {
+            let mut child = shell();
+            let all = list_younger(|entry, variables| (entry.pid, variables.to_vec())).unwrap();
+            assert!(
+                has_children()
+                    && all
+                        .iter()
+                        .any(|(pid, its)| *pid == Pid::from_child(&child) && (its == b"A=b\0" || !crate::IS_LINUX))
+            );
+            child.kill().and_then(|()| child.wait()).unwrap();
+        }
     }
 }
 

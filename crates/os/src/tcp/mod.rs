@@ -9,14 +9,13 @@ use std::io;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
-use socket2::SockRef;
-use tokio::net::{TcpSocket, TcpStream};
-
 #[cfg(target_os = "linux")]
 use linux as native;
 #[cfg(target_os = "macos")]
 use macos as native;
 pub use native::Info;
+use socket2::SockRef;
+use tokio::net::{TcpSocket, TcpStream};
 
 #[derive(Clone, Copy, Debug)]
 pub struct Statistics {
@@ -71,7 +70,8 @@ pub fn user_timeout(socket: &impl AsFd) -> io::Result<Duration> {
 /// Lets connections to different servers share the port that binding to port 0 selects, if the system can.
 pub fn share_source_port(socket: &TcpSocket) -> io::Result<()> {
     return_on_linux!({
-        use nix::sys::socket::{setsockopt, sockopt::IpBindAddressNoPort};
+        use nix::sys::socket::setsockopt;
+        use nix::sys::socket::sockopt::IpBindAddressNoPort;
         setsockopt(socket, IpBindAddressNoPort, &true).map_err(io::Error::from)
     });
     let _ = socket;

@@ -4,12 +4,12 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use clap::Arg;
-
-use super::url::{self, UrlParser};
-use crate::options::Options;
 use netbelt_cli::Failure;
 use netbelt_pool::process::locations;
 use netbelt_pool::queue_url::QueueUrl;
+
+use super::url::{self, UrlParser};
+use crate::options::Options;
 
 const NAMES: [&str; 6] = ["submit", "work", "results", "runs", "cancel", "dead"];
 const REPLICAS_HELP: &str =

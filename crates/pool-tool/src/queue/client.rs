@@ -1,6 +1,5 @@
 //! Connects to a queue, and adds the server and a remedy to its errors.
 
-use super::args::Address;
 use netbelt_base::helpers::counted;
 use netbelt_base::text;
 use netbelt_cli::signals::Signals;
@@ -8,6 +7,8 @@ use netbelt_cli::{Code, Failure, Kind, OrFail};
 use netbelt_pool::queue::error::Error;
 use netbelt_pool::queue::server::Queue;
 use netbelt_pool::queue::submit::SubmitError;
+
+use super::args::Address;
 
 const MAX_CREDS_BYTES: usize = 1 << 20;
 
@@ -36,8 +37,10 @@ impl Address {
     }
 
     fn failure(&self, error: Error) -> Failure {
-        let (url, server) = (&self.url, &self.url.server);
-        let (connect, it) = (format!("cannot connect to {server}"), |does| format!("{server} {does}"));
+        let url = &self.url;
+        let server = &self.url.server;
+        let connect = format!("cannot connect to {server}");
+        let it = |does| format!("{server} {does}");
         let plain = |kind, fact: String, remedy| Failure::new(kind, fact).remedy(remedy);
         let (kind, context, remedy) = match &error {
             Error::Broken(_) | Error::Aborted => return Failure::of(Kind::Local, error),
@@ -78,7 +81,8 @@ impl Address {
         let (kind, remedy) = match error {
             SubmitError::Queue(error) => return self.failure(error),
             SubmitError::NoRoom { jobs, bytes } => {
-                let (url, jobs) = (&self.url, counted(jobs, "job"));
+                let url = &self.url;
+                let jobs = counted(jobs, "job");
                 let fact = format!("{url} is too full for {jobs} of about {bytes} bytes, so no job was added");
                 return Failure::local(fact).remedy(". Free space there, or raise its limit");
             }

@@ -6,10 +6,6 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use serde_json::{Value, json};
-
-use super::args::{Address, Cancel, Dead, Submit};
-use super::client::until_signal;
 use netbelt_base::escape::escaped;
 use netbelt_base::helpers::counted;
 use netbelt_base::threads;
@@ -19,6 +15,10 @@ use netbelt_cli::{Failure, Kind, OrFail, Output};
 use netbelt_pool::queue::records::{QueuedJob, Run};
 use netbelt_pool::queue::runs;
 use netbelt_pool::queue::submit::{self, List, Progress};
+use serde_json::{Value, json};
+
+use super::args::{Address, Cancel, Dead, Submit};
+use super::client::until_signal;
 
 /// The last second that RFC 3339 can express.
 const MAX_TIME: u64 = 253_402_300_799;
@@ -31,9 +31,11 @@ pub(super) async fn submit(
     Submit { address, run, replicas, options }: &Submit,
     output: &Output,
 ) -> Result<(), Failure> {
-    let (inputs, mut progress) = (options.queue_inputs()?, Progress::default());
+    let inputs = options.queue_inputs()?;
+    let mut progress = Progress::default();
     let store = async {
-        let (mut queue, failure) = (address.connect().await?, |error| address.submit_failure(error));
+        let mut queue = address.connect().await?;
+        let failure = |error| address.submit_failure(error);
         address.explain(queue.create(*replicas).await)?;
         // Read on a thread, so that a signal is handled while stdin blocks.
         let lines = Arc::new(AtomicU64::new(0));
@@ -81,20 +83,25 @@ pub(super) async fn submit(
 
 /// Returns when the input has stalled after its first line, or has flowed for long. `lines` counts its lines.
 async fn wait_until_list_seems_endless(lines: &AtomicU64) {
-    let (mut before, mut periods) = (0, 0);
+    let mut before = 0;
+    let mut periods = 0;
     while periods < MAX_PERIODS {
         tokio::time::sleep(STALL).await;
         match lines.load(Ordering::Relaxed) {
             0 => {}
             count if count == before => return,
-            count => (before, periods) = (count, periods + 1),
+            count => {
+                before = count;
+                periods += 1;
+            }
         }
     }
 }
 
 pub(super) async fn runs(address: &Address, output: &Output) -> Result<(), Failure> {
     let read = until_signal(async { address.explain(runs::rows(&address.connect().await?).await) }).await?;
-    let (signal, rows) = (read.as_ref().err().copied(), read.unwrap_or_default());
+    let signal = read.as_ref().err().copied();
+    let rows = read.unwrap_or_default();
     let width = rows.iter().map(|row| escaped(&row.run).len()).fold("RUN".len(), usize::max);
     let line = |[run, state, time, jobs, queued, dead]: [&str; 6]| {
         format!("{run:width$}  {state:10}  {time:20}  {jobs:>7}  {queued:>7}  {dead:>7}")
@@ -106,7 +113,8 @@ pub(super) async fn runs(address: &Address, output: &Output) -> Result<(), Failu
         let time = row.submitted_at.map(|seconds| UNIX_EPOCH + Duration::from_secs(seconds.min(MAX_TIME)));
         let time = time.map_or_else(|| "-".to_owned(), |time| humantime::format_rfc3339(time).to_string());
         let jobs = row.jobs.map_or_else(|| "-".to_owned(), |jobs| jobs.to_string());
-        let (queued, dead) = (row.queued.to_string(), row.dead.to_string());
+        let queued = row.queued.to_string();
+        let dead = row.dead.to_string();
         output.result(row, || line([&escaped(&row.run), row.state, &time, &jobs, &queued, &dead]))?;
     }
     conclude(json!({ "event": "summary", "runs": rows.len() }), None, signal, output)
@@ -119,7 +127,8 @@ pub(super) async fn cancel(Cancel { address, run }: &Cancel, output: &Output) ->
 }
 
 pub(super) async fn dead(Dead { address, run, again }: &Dead, output: &Output) -> Result<(), Failure> {
-    let (mut count, mut printed) = (0, Ok(()));
+    let mut count = 0;
+    let mut printed = Ok(());
     let print = |job: &QueuedJob, failure: &str| {
         let mut event = json!({ "event": "dead", "run": job.run, "job": job.number, "failure": failure });
         match str::from_utf8(&job.line) {
@@ -127,7 +136,8 @@ pub(super) async fn dead(Dead { address, run, again }: &Dead, output: &Output) -
             Err(_) => event["input_base64"] = json!(BASE64.encode(&job.line)),
         }
         let text = || format!("{}\t{}\t{}", job.id(), escaped(&String::from_utf8_lossy(&job.line)), escaped(failure));
-        (count, printed) = (count + 1, output.result(&event, text));
+        count += 1;
+        printed = output.result(&event, text);
         printed.is_ok()
     };
     let list = async { address.explain(runs::dead(&address.connect().await?, run.as_deref(), *again, print).await) };

@@ -14,9 +14,9 @@ mod work;
 use std::sync::Arc;
 
 pub(super) use args::{Command, keep_program_names};
+use netbelt_cli::{Failure, Output};
 
 use super::console::Console;
-use netbelt_cli::{Failure, Output};
 
 #[cfg(feature = "nats")]
 pub(super) async fn run(command: &Command, console: &Arc<Console>, output: &Output) -> Result<(), Failure> {

@@ -3,6 +3,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use netbelt_cli::{Failure, Kind, OrFail, Output};
+use netbelt_pool::capture::Spill;
+use netbelt_pool::process::Environment;
+use netbelt_pool::queue::delivery::Worker;
+use netbelt_pool::queue::repair::keep_repaired;
+use netbelt_pool::runner::job::Work;
 use rustix::fs::{Access, access};
 use rustix::process::fchdir;
 use serde_json::json;
@@ -10,12 +16,6 @@ use serde_json::json;
 use super::args;
 use crate::console::Console;
 use crate::harness::{Harness, Parts, Stops};
-use netbelt_cli::{Failure, Kind, OrFail, Output};
-use netbelt_pool::capture::Spill;
-use netbelt_pool::process::Environment;
-use netbelt_pool::queue::delivery::Worker;
-use netbelt_pool::queue::repair::keep_repaired;
-use netbelt_pool::runner::job::Work;
 
 pub(super) async fn run(
     args::Work { address, replicas, options }: &args::Work,
@@ -23,7 +23,9 @@ pub(super) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     let (template, columns) = options.queue_template()?;
-    let (workdir, workers, mut stops) = (options.open_workdir()?, options.workers(None)?, Stops::install(None)?);
+    let workdir = options.open_workdir()?;
+    let workers = options.workers(None)?;
+    let mut stops = Stops::install(None)?;
     stops.drains_at_sigterm = true;
     let connect = async {
         let mut queue = address.connect().await?;
@@ -51,14 +53,16 @@ pub(super) async fn run(
     // A result names the file of a long output.
     let parts = Parts { template, tag: None, hosts: None, results: None, spill: Spill::Named, environment };
     let mut harness = Harness::new(options, parts, workers, console, output)?;
-    (harness.printer.joblog, harness.printer.has_multiple_values) = (joblog, columns.is_some());
+    harness.printer.joblog = joblog;
+    harness.printer.has_multiple_values = columns.is_some();
     let work = Arc::clone(&harness.printer.work);
     work.local.one_started.cancel(); // all slots wait for jobs from the start
     if is_new {
         console.notice(&format!("created the queue {}, which did not exist", address.url));
     }
     let worker = Arc::new(Worker::new(queue, consumer, work, columns, warn_of_quotes));
-    let (on_slot, repairer) = (Arc::clone(&worker), Arc::clone(&worker));
+    let on_slot = Arc::clone(&worker);
+    let repairer = Arc::clone(&worker);
     let (mut turns, results) = harness.start(move |slot, ()| Arc::clone(&on_slot).run_next_job(slot))?;
     let begin = || {
         console.notice(&format!("ready on {}", address.url));

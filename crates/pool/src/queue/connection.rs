@@ -63,7 +63,8 @@ impl Connection {
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let (deadline, mut has_failed_to_store) = (Instant::now() + PATIENCE, false);
+        let deadline = Instant::now() + PATIENCE;
+        let mut has_failed_to_store = false;
         loop {
             let error = match self.unless_denied(subject, request(self.context.clone())).await {
                 Ok(response) => return Ok(response),

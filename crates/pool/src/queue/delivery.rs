@@ -3,7 +3,6 @@
 //! The order of the steps ensures that no job is lost and that each run is recorded: store a record of the start, run the job, store a
 //! failed job as dead, store the result, and acknowledge the job. If the worker dies before the last step, the job is delivered again.
 
-use netbelt_os::lock::Mutex;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, MutexGuard};
@@ -12,6 +11,7 @@ use std::time::Duration;
 use async_nats::jetstream::consumer::PullConsumer;
 use async_nats::jetstream::{AckKind, Message};
 use futures_util::StreamExt;
+use netbelt_os::lock::Mutex;
 use regex::bytes::Regex;
 use serde_json::json;
 use tokio::runtime::Handle;
@@ -25,8 +25,7 @@ use super::result::{self, EXCERPT_BYTES, Outcome};
 use super::scan::for_each_record;
 use super::server::{ACK_TIME, Queue, Stream};
 use super::suspects::Suspects;
-use crate::list::Input;
-use crate::list::split_columns;
+use crate::list::{Input, split_columns};
 use crate::runner::ending::{JobError, Status};
 use crate::runner::job::{Finished, Job, Work, describe};
 use crate::shutdown::{SIGNAL_DELAY, is_signalled};
@@ -167,7 +166,8 @@ impl Worker {
             return Ok(None);
         };
         let info = message.info().map_err(Error::unavailable)?;
-        let (sequence, count) = (info.stream_sequence, info.delivered.unsigned_abs());
+        let sequence = info.stream_sequence;
+        let count = info.delivered.unsigned_abs();
         Ok(Some(Delivery { job: QueuedJob::of(&message, sequence), message, sequence, count, generation }))
     }
 
@@ -243,7 +243,8 @@ impl Worker {
         if *count > 1 {
             self.work.notice(&format!("job {} is delivered again, so it may have run before", job.id()));
         }
-        let (start, variant) = (json!({ "host": self.host, "pid": std::process::id() }), format!(":{}", unique_id()));
+        let start = json!({ "host": self.host, "pid": std::process::id() });
+        let variant = format!(":{}", unique_id());
         Some(self.retry_until_stop(RETURN_TIMEOUT, || job.record(&self.queue, START, &variant, &start)).await?.sequence)
     }
 
@@ -288,13 +289,15 @@ impl Worker {
         }
         // The slot waits, because a new job would miss the signal.
         let is_signalled = is_signalled(ending.exit.unwrap_or(0).into(), ending.signal.unwrap_or(0).into());
-        self.work.stop.is_cancelled() || is_signalled && timeout(SIGNAL_DELAY, self.work.stop.cancelled()).await.is_ok()
+        self.work.stop.is_cancelled()
+            || (is_signalled && timeout(SIGNAL_DELAY, self.work.stop.cancelled()).await.is_ok())
     }
 
     /// Frees the slot, and stores a failure after `delay`. Returns the job if the worker is stopped before, because a program that handles
     /// the signal of a shutdown can exit with any code.
     async fn settle_later(self: &Arc<Self>, delivery: Delivery, outcome: Outcome, delay: Duration) {
-        let (permit, worker) = (Arc::clone(&self.unsettled).acquire_owned().await, Arc::clone(self));
+        let permit = Arc::clone(&self.unsettled).acquire_owned().await;
+        let worker = Arc::clone(self);
         self.runtime.spawn(async move {
             if timeout(delay, worker.work.stop.cancelled()).await.is_ok() {
                 worker.record_return(&delivery.job).await;

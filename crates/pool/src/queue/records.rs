@@ -95,7 +95,8 @@ impl QueuedJob {
         variant: &str,
         body: &Value,
     ) -> Result<PublishAck, Error> {
-        let (subject, id) = (format!("results.{}.{kind}", self.run), format!("{}.{kind}{variant}", self.message_id()));
+        let subject = format!("results.{}.{kind}", self.run);
+        let id = format!("{}.{kind}{variant}", self.message_id());
         let mut headers = self.headers();
         headers.insert(FINGERPRINT, HeaderValue::from(self.fingerprint()));
         queue.store(&subject, &id, headers, body.to_string().into()).await
@@ -128,7 +129,8 @@ impl Record {
     pub(super) fn of(message: &Message) -> Option<Self> {
         let number = |name| header(message, name)?.parse().ok();
         let body = serde_json::from_slice(&message.payload).ok()?;
-        let (kind, fingerprint) = (last_token(&message.subject).to_owned(), number(FINGERPRINT));
+        let kind = last_token(&message.subject).to_owned();
+        let fingerprint = number(FINGERPRINT);
         Some(Self { kind, number: number(NUMBER)?, round: number(ROUND)?, fingerprint, body })
     }
 }

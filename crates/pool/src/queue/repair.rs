@@ -75,7 +75,9 @@ async fn consumer_info(queue: &Queue) -> Result<Option<Value>, Error> {
 
 /// Deletes the jobs up to the sequence number `last` that have a result, so that they do not run again. Returns true if others remain.
 async fn drop_finished_jobs(queue: &Queue, last: u64) -> Result<bool, Error> {
-    let (mut outcomes, mut next, mut has_others) = (Outcomes::default(), 1, false);
+    let mut outcomes = Outcomes::default();
+    let mut next = 1;
+    let mut has_others = false;
     while let Some(stored) = queue.job_from(next).await?.filter(|stored| (next..=last).contains(&stored.sequence)) {
         match outcomes.is_success(queue, &QueuedJob::stored(&stored)).await? {
             Some(_) => queue.delete(Stream::Jobs, stored.sequence).await?,

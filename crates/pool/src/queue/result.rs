@@ -42,10 +42,11 @@ pub(super) fn of_finished(
         event
     };
     let fits = |event: &Value| event.to_string().len() + HEADER_BYTES <= max_bytes;
-    let (whole, mut has_file) = (event(finished), false);
+    let whole = event(finished);
+    let mut has_file = false;
     let is_too_long = !fits(&whole);
     for capture in finished.ending.output.iter_mut().flat_map(|(stdout, stderr)| [stdout, stderr]) {
-        if capture.file().is_some() || is_too_long && capture.bytes() > EXCERPT_BYTES as u64 {
+        if capture.file().is_some() || (is_too_long && capture.bytes() > EXCERPT_BYTES as u64) {
             has_file = true;
             capture.keep_in_file()?;
         }
@@ -54,7 +55,9 @@ pub(super) fn of_finished(
         return Ok(whole);
     }
     let mut event = event(finished);
-    ["stdout", "stderr"].into_iter().for_each(|stream| shorten(&mut event, stream));
+    for stream in ["stdout", "stderr"] {
+        shorten(&mut event, stream);
+    }
     if !fits(&event)
         && let Some(fields) = event.as_object_mut()
     {

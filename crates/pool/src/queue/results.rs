@@ -55,7 +55,8 @@ impl Report {
                 if !known.is_complete {
                     notify("submit has not stored all jobs of this run. If it was interrupted, repeat it");
                 }
-                (self.run, self.total) = (known.run, Some(known.jobs));
+                self.run = known.run;
+                self.total = Some(known.jobs);
             }
             None if self.run.is_empty() => return Ok(false),
             None => {}
@@ -77,7 +78,9 @@ impl Report {
     async fn read_records(&mut self, queue: &Queue, follow: bool, visit: Visit<'_>) -> Result<(), Error> {
         loop {
             let generation = queue.connection.generation();
-            self.jobs.values_mut().for_each(|job| job.workers.clear());
+            for job in self.jobs.values_mut() {
+                job.workers.clear();
+            }
             // Read the rounds first, so that a failure is not counted if the job has been queued again since.
             let mut rounds = Scan::new(queue, Stream::Results, &format!("results.{}.{AGAIN}", self.run));
             self.catch_up(queue, &mut rounds, visit).await?;
@@ -106,8 +109,9 @@ impl Report {
         while let Some(messages) = scan.next().await? {
             self.add_all(&messages, visit)?;
         }
-        (self.unfinished, self.is_cancelled) = (unfinished, is_cancelled);
-        self.is_over = is_cancelled || is_submitted && unfinished == 0;
+        self.unfinished = unfinished;
+        self.is_cancelled = is_cancelled;
+        self.is_over = is_cancelled || (is_submitted && unfinished == 0);
         Ok(())
     }
 
@@ -126,7 +130,7 @@ impl Report {
             (RESULT, Ok(status)) if !job.is_counted => {
                 job.is_counted = true;
                 self.tally.add(status);
-                return visit(body).then_some(()).ok_or(Error::Aborted);
+                return visit(body).ok_or(Error::Aborted);
             }
             _ => {}
         }

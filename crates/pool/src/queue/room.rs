@@ -55,7 +55,8 @@ async fn has_storage(queue: &Queue, config: &Value, bytes: u64) -> Result<bool, 
 
 /// Returns the sum of `max_bytes` over the account's streams on disk.
 async fn reserved_bytes(queue: &Queue) -> Result<u64, Error> {
-    let (mut reserved, mut offset) = (0_u64, 0);
+    let mut reserved = 0_u64;
+    let mut offset = 0;
     loop {
         let list = queue.request("STREAM.LIST", &json!({ "offset": offset })).await?;
         let page = list["streams"].as_array().map_or(&[][..], Vec::as_slice);

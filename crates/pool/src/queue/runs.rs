@@ -46,8 +46,10 @@ pub async fn rows(queue: &Queue) -> Result<Vec<Row>, Error> {
         for (position, message) in messages {
             let Ok(run) = serde_json::from_slice::<Run>(&message.payload) else { continue };
             let row = rows.entry(run.run).or_default();
-            (row.submitted_at, row.jobs) = (Some(run.submitted_at), Some(run.jobs));
-            (row.position, row.is_incomplete) = (position, !run.is_complete);
+            row.submitted_at = Some(run.submitted_at);
+            row.jobs = Some(run.jobs);
+            row.position = position;
+            row.is_incomplete = !run.is_complete;
         }
     }
     let complete = |(run, row): (String, Row)| {

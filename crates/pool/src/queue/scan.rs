@@ -47,7 +47,8 @@ impl<'a> Scan<'a> {
     /// error.
     pub(super) async fn next(&mut self) -> Result<Option<Vec<(u64, Message)>>, Error> {
         for _ in 0..MAX_SILENT_CONSUMERS {
-            let (is_new, position) = (self.position.is_none(), self.take_position().await?);
+            let is_new = self.position.is_none();
+            let position = self.take_position().await?;
             if position.pending == 0 {
                 self.position = Some(position);
                 return Ok(None);
@@ -89,7 +90,8 @@ impl<'a> Scan<'a> {
 
     /// Keeps `position` only if all requested messages arrive. Otherwise the next call creates a consumer at `next_sequence`.
     async fn read(&mut self, position: Position) -> Result<Vec<(u64, Message)>, Error> {
-        let (queue, subject) = (self.queue, format!("MSG.NEXT.{}", self.queue.stream_name(self.stream)));
+        let queue = self.queue;
+        let subject = format!("MSG.NEXT.{}", self.queue.stream_name(self.stream));
         queue.connection.unless_denied(&subject, self.read_batch(position)).await
     }
 
@@ -101,7 +103,8 @@ impl<'a> Scan<'a> {
         while let Some(Ok(message)) = batch.next().await
             && let Some(info) = message.info().ok().filter(|info| info.consumer_sequence == position.count + 1)
         {
-            (position.count, position.pending) = (info.consumer_sequence, info.pending);
+            position.count = info.consumer_sequence;
+            position.pending = info.pending;
             let sequence = info.stream_sequence;
             self.next_sequence = sequence + 1;
             messages.push((sequence, message));

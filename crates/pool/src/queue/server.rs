@@ -122,8 +122,10 @@ impl Queue {
 
     /// Returns the number of messages for each subject that matches the pattern `rest`. The key is the subject without its prefix.
     pub(super) async fn counts(&self, stream: Stream, rest: &str) -> Result<BTreeMap<String, u64>, Error> {
-        let (request, prefix) = (format!("STREAM.INFO.{}", self.stream_name(stream)), self.subject(""));
-        let (mut counts, mut offset) = (BTreeMap::new(), 0);
+        let request = format!("STREAM.INFO.{}", self.stream_name(stream));
+        let prefix = self.subject("");
+        let mut counts = BTreeMap::new();
+        let mut offset = 0;
         loop {
             let info =
                 self.request(&request, &json!({ "subjects_filter": self.subject(rest), "offset": offset })).await?;
@@ -187,9 +189,12 @@ impl Queue {
         payload: Bytes,
     ) -> Result<PublishAck, Error> {
         headers.insert(async_nats::header::NATS_MESSAGE_ID, async_nats::HeaderValue::from_lossy(id));
-        let (subject, attempts) = (self.subject(rest), AtomicU32::new(0));
+        let subject = self.subject(rest);
+        let attempts = AtomicU32::new(0);
         let request = |context: Context| {
-            let (subject, headers, payload) = (subject.clone(), headers.clone(), payload.clone());
+            let subject = subject.clone();
+            let headers = headers.clone();
+            let payload = payload.clone();
             attempts.fetch_add(1, Ordering::Relaxed);
             async move {
                 let stored = async { context.publish_with_headers(subject, headers, payload).await?.await };

@@ -143,7 +143,8 @@ async fn earlier_run(queue: &Queue, id: Option<&str>, list: &List) -> Result<Opt
 }
 
 async fn new_run(queue: &Queue, run: String, list: &List) -> Result<Run, SubmitError> {
-    let (jobs, bytes) = (list.jobs, list.bytes + list.jobs * OVERHEAD_BYTES);
+    let jobs = list.jobs;
+    let bytes = list.bytes + list.jobs * OVERHEAD_BYTES;
     if !has_room(queue, jobs, bytes).await? {
         return Err(SubmitError::NoRoom { jobs, bytes });
     }
@@ -171,7 +172,9 @@ async fn finished_jobs(queue: &Queue, run: &str) -> Result<BTreeSet<u64>, Error>
 impl List {
     pub fn read(inputs: impl Iterator<Item = Result<Input, inputs::Error>>) -> Result<Self, SubmitError> {
         let mut file = BufWriter::new(tempfile::tempfile()?);
-        let (mut hasher, mut jobs, mut bytes) = (blake3::Hasher::new(), 0, 0);
+        let mut hasher = blake3::Hasher::new();
+        let mut jobs = 0;
+        let mut bytes = 0;
         for input in inputs {
             jobs += 1;
             let line = match input? {

@@ -31,7 +31,8 @@ impl Suspects {
     }
 
     pub(super) fn note_end(&mut self) {
-        (self.running, self.last_end) = (self.running - 1, Instant::now());
+        self.running -= 1;
+        self.last_end = Instant::now();
     }
 
     pub(super) fn add(&mut self, job: QueuedJob, outcome: Outcome) {
@@ -44,14 +45,18 @@ impl Suspects {
 
     /// Removes the outcome of `job`, if a success has shown that the job was at fault.
     pub(super) fn take_failure(&mut self, job: &QueuedJob) -> Option<Outcome> {
-        let at = self.jobs.iter().position(|(suspect, _)| suspect == job).filter(|_| self.has_succeeded)?;
+        if !self.has_succeeded {
+            return None;
+        }
+        let at = self.jobs.iter().position(|(suspect, _)| suspect == job)?;
         Some(self.jobs.swap_remove(at).1)
     }
 
     /// Returns the reason, if the worker counts as broken.
     pub(super) fn why_broken(&self) -> Option<String> {
         let is_idle = self.running == 0 && self.last_end.elapsed() >= IDLE_TIME;
-        let (count, limit) = (self.jobs.len(), if is_idle { MAX_SUSPECTS as usize } else { MAX_KEPT });
+        let count = self.jobs.len();
+        let limit = if is_idle { MAX_SUSPECTS as usize } else { MAX_KEPT };
         (!self.has_succeeded && count >= limit).then(|| {
             format!("{count} jobs exited with 126 or 127 and none succeeded, so a program is missing or not executable")
         })

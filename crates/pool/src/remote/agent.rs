@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use netbelt_base::line_reader::{Line, LineReader};
 use netbelt_base::ssh::MAX_LINE;
-use netbelt_base::{stdio, threads};
+use netbelt_base::{files, stdio, threads};
 use netbelt_wire::defaults::{MAX_OUTPUT_MEMORY, OUTPUT_QUEUE};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -27,7 +27,6 @@ use crate::runner::ending::{AttemptResult, Status};
 use crate::runner::job;
 use crate::runner::local::Local;
 use crate::runner::workers::processors;
-use netbelt_base::files;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -47,12 +46,15 @@ pub enum Error {
 
 /// Runs the jobs that a pool sends, until the connection to that pool ends.
 pub async fn serve(local: Local, limits: Limits, signal: impl Future<Output = u8>) -> Result<(), Error> {
-    let (closed, mut signal) = (CancellationToken::new(), pin!(signal));
-    let (events, mut requests) = (start_writer(closed.clone())?, start_reader()?);
+    let closed = CancellationToken::new();
+    let mut signal = pin!(signal);
+    let events = start_writer(closed.clone())?;
+    let mut requests = start_reader()?;
     let runner = Runner { limits, local: Arc::new(local), events, closed, is_live: false };
     runner.send(&Event::Ready { version: VERSION.to_owned(), processors: processors().get() }).await;
     let mut agent = Agent { runner, jobs: JoinSet::new(), setup: None, has_heartbeats: false, paused_at: None };
-    let (mut heartbeat, mut missed) = (interval(HEARTBEAT), 0);
+    let mut heartbeat = interval(HEARTBEAT);
+    let mut missed = 0;
     heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let ended = loop {
         tokio::select! {
@@ -127,8 +129,10 @@ impl Agent {
                 .map_err(|error| Error::Workdir(dir.to_owned(), error))?;
         }
         files::raise((setup.jobs as u64).saturating_add(1).saturating_mul(process::FILES));
-        (self.runner.limits.timeout, self.runner.limits.grace) = (setup.timeout, setup.grace);
-        (self.runner.is_live, self.setup) = (setup.is_live, Some(setup));
+        self.runner.limits.timeout = setup.timeout;
+        self.runner.limits.grace = setup.grace;
+        self.runner.is_live = setup.is_live;
+        self.setup = Some(setup);
         let _ = self.runner.events.try_send(messages::line(&Event::Accepted)); // cannot fail, because the queue is empty before the first job
         Ok(())
     }
@@ -141,7 +145,11 @@ impl Agent {
                 groups.pause(); // cannot race with the start of a job, because this thread spawns all jobs
                 self.paused_at.get_or_insert_with(Instant::now);
             }
-            Order::Continue => self.paused_at.take().into_iter().for_each(|since| groups.go_on(since.elapsed())),
+            Order::Continue => {
+                if let Some(since) = self.paused_at.take() {
+                    groups.go_on(since.elapsed());
+                }
+            }
             Order::End => cancel.end.cancel(),
             Order::Kill => cancel.kill.cancel(),
         }
@@ -191,7 +199,8 @@ impl Runner {
         let mut error = job_error.map(|job_error| job_error.to_string());
         for (is_stderr, capture) in output.iter().flat_map(|(stdout, stderr)| [(false, stdout), (true, stderr)]) {
             if let Err(unreadable) = self.send_capture(job, is_stderr, capture).await {
-                (status, error) = (Status::Failed, Some(format!("cannot read its output: {unreadable}")));
+                status = Status::Failed;
+                error = Some(format!("cannot read its output: {unreadable}"));
             }
         }
         self.send(&Event::Job { job, status, exit, signal, left_behind, error, is_unstarted }).await;
@@ -199,7 +208,8 @@ impl Runner {
 
     /// Sends the buffered output of a finished job in chunks.
     async fn send_capture(&self, job: u64, is_stderr: bool, capture: &Capture) -> io::Result<()> {
-        let (mut part, mut at) = (capture.head().to_vec(), 0);
+        let mut part = capture.head().to_vec();
+        let mut at = 0;
         while !part.is_empty() && !self.closed.is_cancelled() {
             at += part.len() as u64;
             self.send(&Event::Output { job, is_stderr, base64: Base64(part) }).await;

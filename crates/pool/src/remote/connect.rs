@@ -6,11 +6,11 @@ use std::num::NonZeroUsize;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use netbelt_base::ssh::{Agent, Error, LOGIN_TIMEOUT, Login, Program, ReadError, Ssh, first_message};
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::messages::{self, Event, Request, Setup, VERSION};
-use netbelt_base::ssh::{Agent, Error, LOGIN_TIMEOUT, Login, Program, ReadError, Ssh, first_message};
 
 const AGENT: Agent = Agent { name: "worker-pool", argument: "--remote", feature: "--remote", version: VERSION };
 /// Maximum number of concurrent logins at one sshd. By default, sshd starts to drop connections at 10 (`MaxStartups`).

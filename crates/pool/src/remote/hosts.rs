@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_base::ssh::{Error, Program, ReadError, Ssh};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -21,7 +22,6 @@ use crate::process::TERMINAL;
 use crate::runner::ending::MAX_SUSPECTS;
 use crate::runner::local::Local;
 use crate::runner::workers::{Concurrency, processors};
-use netbelt_base::ssh::{Error, Program, ReadError, Ssh};
 
 /// Delays in seconds before each reconnection attempt. The last delay repeats.
 const RECONNECT_DELAYS: [u64; 6] = [1, 1, 2, 5, 10, 30];
@@ -124,7 +124,9 @@ struct Connection {
 /// Connects to all hosts concurrently. An unreachable host is reported and skipped. Fails if no host is left.
 pub async fn connect(options: HostOptions) -> Result<(Hosts, Connections), Error> {
     let notify = &options.notify;
-    let (mut all, mut attempts, gates) = (Vec::new(), JoinSet::new(), Gates::default());
+    let mut all = Vec::new();
+    let mut attempts = JoinSet::new();
+    let gates = Gates::default();
     for (index, login) in options.logins.iter().enumerate() {
         let name = login.name.as_str().into();
         if login.is_local() {
@@ -135,8 +137,10 @@ pub async fn connect(options: HostOptions) -> Result<(Hosts, Connections), Error
             attempts.spawn_local(async move { (index, attempt.await) });
         }
     }
-    let (mut connections, mut has_reported) = (Connections::default(), false);
-    let (mut awaited, mut slow) = (BTreeSet::from_iter(0..all.len()), pin!(sleep(SLOW_LOGIN)));
+    let mut connections = Connections::default();
+    let mut has_reported = false;
+    let mut awaited = BTreeSet::from_iter(0..all.len());
+    let mut slow = pin!(sleep(SLOW_LOGIN));
     awaited.retain(|index| !options.logins[*index].is_local());
     while !awaited.is_empty() {
         let (index, attempt) = tokio::select! {
@@ -146,7 +150,9 @@ pub async fn connect(options: HostOptions) -> Result<(Hosts, Connections), Error
                 has_reported = true;
                 let names: Vec<_> = awaited.iter().map(|index| &*all[*index].name).collect();
                 // Print nothing while ssh may be prompting, so that its prompt stays on the last line.
-                PROMPT_LOCK.try_lock().iter().for_each(|_| notify(&format!("waiting for {}", names.join(", "))));
+                if let Ok(_prompt) = PROMPT_LOCK.try_lock() {
+                    notify(&format!("waiting for {}", names.join(", ")));
+                }
                 continue;
             }
         };
@@ -154,7 +160,9 @@ pub async fn connect(options: HostOptions) -> Result<(Hosts, Connections), Error
         match attempt {
             Ok(connection) => {
                 let host = &mut all[index];
-                (host.slots, host.state, host.was_lost) = (connection.setup.jobs, State::Connecting, false);
+                host.slots = connection.setup.jobs;
+                host.state = State::Connecting;
+                host.was_lost = false;
                 connections.unused.push((index, connection));
             }
             Err(error @ Error::Unreachable { .. }) if !attempts.is_empty() || all.iter().any(|host| host.slots > 0) => {
@@ -235,7 +243,9 @@ impl Hosts {
         self.all.send_if_modified(|all| {
             all[index].suspects = all[index].suspects.saturating_add(weight);
             if !all.iter().any(Host::is_usable) {
-                all.iter_mut().for_each(|host| host.suspects = 0); // the jobs fail everywhere, so no host is worse than another
+                for host in all.iter_mut() {
+                    host.suspects = 0;
+                } // the jobs fail everywhere, so no host is worse than another
             }
             let host = &mut all[index];
             if host.suspects >= MAX_SUSPECTS && !std::mem::replace(&mut host.is_reported, true) {
@@ -249,13 +259,17 @@ impl Hosts {
     /// Runs the connection to one host, and reconnects if the connection fails.
     async fn supervise(&self, index: usize, connection: Connection, local: &Local, closing: &CancellationToken) {
         let Connection { connector, mut ssh, setup } = connection;
-        let (name, notify) = (&self.options.logins[index].name, &self.options.notify);
+        let name = &self.options.logins[index].name;
+        let notify = &self.options.notify;
         loop {
             let (link, jobs) = mpsc::channel(setup.jobs);
             self.change(index, |host| host.state = State::Connected(Link(link)));
             let carry = link::carry(jobs, &mut ssh, setup.patience.saturating_add(EXTRA_HEARTBEATS), local);
             let Some(why) = closing.run_until_cancelled(carry).await else { return drop(ssh.close().await) };
-            self.change(index, |host| (host.state, host.was_lost) = (State::Connecting, true));
+            self.change(index, |host| {
+                host.state = State::Connecting;
+                host.was_lost = true;
+            });
             let message = ssh.close().await.message.filter(|_| matches!(why, ReadError::Closed));
             notify(&format!("lost the connection to {name}: {}", message.unwrap_or_else(|| why.to_string())));
             let Some(again) = closing.run_until_cancelled(self.reconnect(index, &connector, &setup)).await else {
@@ -332,7 +346,8 @@ impl Slot<'_> {
 
     pub(crate) fn note_success(&self) {
         self.hosts.all.send_if_modified(|all| {
-            (all[self.index].has_succeeded, all[self.index].suspects) = (true, 0);
+            all[self.index].has_succeeded = true;
+            all[self.index].suspects = 0;
             false // dropping the slot wakes the waiting jobs
         });
     }
@@ -348,7 +363,9 @@ impl Connections {
     /// Starts one task per connection to send jobs. Remote jobs are cancelled and paused together with the local jobs.
     pub fn serve(&mut self, hosts: &Arc<Hosts>, local: &Arc<Local>) {
         for (index, connection) in self.unused.drain(..) {
-            let (hosts, local, closing) = (Arc::clone(hosts), Arc::clone(local), self.closing.clone());
+            let hosts = Arc::clone(hosts);
+            let local = Arc::clone(local);
+            let closing = self.closing.clone();
             self.tasks.spawn_local(async move { hosts.supervise(index, connection, &local, &closing).await });
         }
     }

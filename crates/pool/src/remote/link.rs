@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 
+use netbelt_base::ssh::{MAX_LINE, Output, ReadError, Ssh};
 use tokio::io::AsyncWriteExt;
 use tokio::net::unix::pipe;
 use tokio::sync::mpsc;
@@ -14,7 +15,6 @@ use super::messages::{self, Base64, Event, HEARTBEAT, Order, Request};
 use crate::capture::Capture;
 use crate::runner::ending::{AttemptResult, JobError, Status};
 use crate::runner::local::Local;
-use netbelt_base::ssh::{MAX_LINE, Output, ReadError, Ssh};
 
 /// Handle that workers use to run jobs on a connection.
 #[derive(Clone, Debug)]
@@ -91,10 +91,12 @@ pub(super) async fn carry(
 
 /// Sends jobs and control messages until a write to ssh fails.
 async fn send(queue: &mut mpsc::Receiver<Submission>, running: &Running, to: &mut pipe::Sender, local: &Local) {
-    let (cancel, mut pauses) = (&local.cancel, local.groups.pauses());
+    let cancel = &local.cancel;
+    let mut pauses = local.groups.pauses();
     let mut heartbeat = interval(HEARTBEAT);
     heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut is_ended, mut is_killed) = (false, false);
+    let mut is_ended = false;
+    let mut is_killed = false;
     let order = |order| messages::line(&Request::Order { order });
     loop {
         let line = tokio::select! {

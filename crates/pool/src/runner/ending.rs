@@ -3,6 +3,7 @@
 use std::fmt;
 use std::os::unix::process::ExitStatusExt;
 
+use netbelt_wire::defaults::MAX_JOB_BYTES;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -10,7 +11,6 @@ use crate::capture::{self, Capture};
 use crate::cure::Cure;
 use crate::process::{self, End, Outcome};
 use crate::refusal::Refusal;
-use netbelt_wire::defaults::MAX_JOB_BYTES;
 
 /// Number of consecutive jobs with the exit code 126 or 127 after which a machine counts as unable to run the command.
 pub(crate) const MAX_SUSPECTS: u32 = 3;

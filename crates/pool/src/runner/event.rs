@@ -4,9 +4,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
-use crate::capture::{Capture, Spilled};
-
 use super::job::Finished;
+use crate::capture::{Capture, Spilled};
 
 /// The `job` event. For a long output, it holds the path of a temporary file, which the caller must keep.
 pub struct JobEvent<'a> {
@@ -20,7 +19,9 @@ const STDERR: [&str; 5] = ["stderr", "stderr_base64", "stderr_truncated", "stder
 
 impl Serialize for JobEvent<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (job, ending, mut map) = (self.job, &self.job.ending, serializer.serialize_map(None)?);
+        let job = self.job;
+        let ending = &self.job.ending;
+        let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("event", "job")?;
         optional(&mut map, "run", job.run.as_ref())?;
         map.serialize_entry("job", &job.number)?;

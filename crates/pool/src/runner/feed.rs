@@ -3,6 +3,8 @@
 use std::io::{self, Read};
 use std::num::NonZeroUsize;
 
+use netbelt_base::quote;
+
 use super::job::Job;
 use crate::blocks::Blocks;
 use crate::inputs;
@@ -10,7 +12,6 @@ use crate::inputs::{Count, Inputs};
 use crate::joblog::Seen;
 use crate::list::Input;
 use crate::template::Template;
-use netbelt_base::quote;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -84,7 +85,9 @@ impl Feed {
         match &mut self.source {
             Source::List(list) => {
                 let input = list.inputs.next();
-                list.inputs.take_warnings().iter().for_each(|warning| warn(warning));
+                for warning in &list.inputs.take_warnings() {
+                    warn(warning);
+                }
                 if input.is_none() {
                     list.warn_of_unmatched(warn);
                 }
@@ -118,7 +121,10 @@ impl List {
 
     /// If the job log has this job under some of its `numbers`, rules out the other numberings.
     fn choose_numbering(&mut self, values: &[Vec<u8>], numbers: [u64; 3]) {
-        let Some(seen) = self.seen.as_ref().filter(|_| numbers != [numbers[0]; 3]) else { return };
+        let Some(seen) = self.seen.as_ref() else { return };
+        if numbers == [numbers[0]; 3] {
+            return;
+        }
         let is_logged = |way: &usize| {
             has_form(&self.template, &self.inputs, values, numbers[*way], |command| seen.contains(command))
         };

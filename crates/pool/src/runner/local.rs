@@ -62,9 +62,12 @@ impl Local {
         stop: &CancellationToken,
         on_wait: impl Fn(&process::Error),
     ) -> Result<(Start, AttemptResult), process::Error> {
-        let (since, mut backoff, mut turn) = (Instant::now(), Backoff::new(START_PAUSE), None);
+        let since = Instant::now();
+        let mut backoff = Backoff::new(START_PAUSE);
+        let mut turn = None;
         let (at, started) = loop {
-            let (at, mark) = (now(), format!("{}-{}", self.mark, self.commands.fetch_add(1, Ordering::Relaxed)));
+            let at = now();
+            let mark = format!("{}-{}", self.mark, self.commands.fetch_add(1, Ordering::Relaxed));
             let error = match process::start(command, mark, extras, streams, limits, &self.groups) {
                 Err(error) if error.is_shortage() => error,
                 started => break (at, started),
@@ -82,7 +85,9 @@ impl Local {
             let pause = timeout(backoff.next_pause(), self.command_exited.notified());
             let _ = stop.run_until_cancelled(pause).await.ok_or(error)?;
         };
-        turn.into_iter().for_each(|mut last_busy| *last_busy = Some(Instant::now()));
+        if let Some(mut last_busy) = turn {
+            *last_busy = Some(Instant::now());
+        }
         let running = match started {
             Ok(running) => running,
             Err(error) => return Ok((at, error.into())),

@@ -3,6 +3,9 @@
 use std::io;
 use std::time::Duration;
 
+use netbelt_base::files;
+use netbelt_base::helpers::or_never;
+use netbelt_base::signals::listen_unless_ignored;
 use netbelt_os::process::seems_under_job_control;
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::signal::unix::{Signal as Listener, SignalKind, signal};
@@ -10,9 +13,6 @@ use tokio::time::{Instant, sleep};
 
 use crate::family::Process;
 use crate::groups::Groups;
-use netbelt_base::files;
-use netbelt_base::helpers::or_never;
-use netbelt_base::signals::listen_unless_ignored;
 
 /// Handles Ctrl-Z, `fg` and `bg`, so that the jobs pause and resume together with the pool.
 pub struct PauseSignals {

@@ -2,12 +2,12 @@
 
 use std::num::NonZeroUsize;
 
-use crate::process_limit::Share;
-use crate::{Pool, process};
 use netbelt_base::files;
 use netbelt_wire::defaults::WINDOW_PER_WORKER;
 
 use super::job::Work;
+use crate::process_limit::Share;
+use crate::{Pool, process};
 
 /// With a workers file, the user can raise the number of workers while the pool runs. The pool therefore creates at least this many
 /// workers at start-up. Each idle worker uses over a kilobyte of memory.
@@ -39,7 +39,8 @@ pub fn pool_for(options @ &Sizing { workers, .. }: &Sizing, work: &Work) -> Resu
     let Some(share) = work.hosts.is_none().then(|| Share::of(workers, HELPERS)).flatten() else {
         return Ok(pool.threads(threads));
     };
-    let (pool, jobs) = (pool.threads(threads.min(share.threads)), share.jobs);
+    let pool = pool.threads(threads.min(share.threads));
+    let jobs = share.jobs;
     if jobs == workers {
         return Ok(pool);
     }
@@ -76,7 +77,8 @@ const OTHER_FILES: u64 = 4;
 /// Shrinks the pool to fit the limit of open files. Returns the pool and its thread count. Long output is stored in temporary files, so
 /// even a finished job needs file descriptors until its result is printed.
 fn fit_to_file_limit(options: &Sizing, work: &Work) -> Result<(Pool, NonZeroUsize), TooFewFiles> {
-    let (pool, workers) = (pool(options, work), options.workers);
+    let pool = pool(options, work);
+    let workers = options.workers;
     let max_workers = if work.workers_file.is_some() { workers.max(RESIZABLE_WORKERS) } else { workers };
     // The threads may use at most a quarter of the available file descriptors.
     let most = usize::try_from(files::left() / (4 * FILES_PER_THREAD)).unwrap_or(usize::MAX);

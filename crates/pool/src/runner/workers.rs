@@ -1,15 +1,16 @@
 //! The number of concurrent jobs, and the file that changes it while they run.
 
-use netbelt_os::lock::Mutex;
 use std::fs::File;
 use std::io;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::thread::available_parallelism;
 
-use crate::size::Size;
 use netbelt_base::files;
+use netbelt_os::lock::Mutex;
 use netbelt_wire::defaults::MAX_WORKERS;
+
+use crate::size::Size;
 
 /// Maximum size of a file with the number of workers.
 const MAX_FILE_BYTES: usize = 4096;

@@ -78,7 +78,7 @@ mod tests {
         for bashism @ Bashism { name, probe } in FATAL.into_iter().chain(DOUBTFUL) {
             assert_eq!(Bashism::find(probe.as_bytes()), [bashism]);
             let works = Command::new("bash").args(["-c", probe]).status().unwrap().success();
-            assert!(works || name == "|&" && !netbelt_os::IS_LINUX, "{probe}"); // macOS has bash 3.2
+            assert!(works || (name == "|&" && !netbelt_os::IS_LINUX), "{probe}"); // macOS has bash 3.2
         }
     }
 

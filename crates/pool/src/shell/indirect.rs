@@ -24,8 +24,11 @@ pub(super) fn places(script: &Script, replacements: &[usize]) -> Vec<usize> {
         // In `$(sed ..)` as a command, the output is the program.
         let substituted = unwrapped(&command.words).iter().take(1).flat_map(|program| program.places.clone());
         places.extend(substituted.filter(|at| replacements.contains(at)));
-        let mut files: Vec<_> = command.sources.iter().filter(|_| reads_code).collect();
-        code_words.extend(command.inputs.iter().filter(|_| reads_code));
+        let mut files = Vec::new();
+        if reads_code {
+            files.extend(&command.sources);
+            code_words.extend(&command.inputs);
+        }
         match code(&command.words) {
             Code::Words(words) => code_words.extend(words),
             Code::File(file) => files.push(file),
@@ -108,8 +111,8 @@ fn runs(script: &Script, name: &[u8], level: usize) -> bool {
         // The shell searches only `PATH` for a name without a slash.
         let is_program = |word: &Word| is_file(word) && (word.text.contains(&b'/') || word.is_dynamic());
         unwrapped(&command.words).first().is_some_and(is_program)
-            || command.words.iter().skip(1).chain(&command.sources).any(is_file)
-                && stages(script, at).any(|stage| reader(&stage.words, 0) == Reader::Shell)
+            || (command.words.iter().skip(1).chain(&command.sources).any(is_file)
+                && stages(script, at).any(|stage| reader(&stage.words, 0) == Reader::Shell))
             || match code(&command.words) {
                 Code::File(file) => is_file(file),
                 Code::Words(words) => level == MAX_LEVELS || runs(&scan_words(words), name, level + 1),

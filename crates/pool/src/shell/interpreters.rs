@@ -77,7 +77,10 @@ pub(super) fn code_in(script: &Script, nth: usize) -> Vec<Code<'_>> {
     let mut all = code(&command.words);
     for code in all.iter_mut().filter(|code| code.is_on_stdin) {
         for stage in script.commands[..=nth].iter().filter(|stage| stage.pipeline == command.pipeline) {
-            code.words.extend(stage.inputs.iter().chain(stage.words.iter().filter(|_| stage.is_echo())));
+            code.words.extend(&stage.inputs);
+            if stage.is_echo() {
+                code.words.extend(&stage.words);
+            }
         }
     }
     all
@@ -118,12 +121,17 @@ fn of_interpreter(words: &[Word]) -> Option<Code<'_>> {
             [b'-', letters @ ..] if !letters.is_empty() => {
                 let takes_value = |letter: &u8| [for_code, valued, attached].iter().any(|it| it.contains(letter));
                 let Some(at) = letters.iter().position(takes_value) else { continue };
-                let (letter, rest) = (letters[at], &letters[at + 1..]);
+                let letter = letters[at];
+                let rest = &letters[at + 1..];
                 // The rest is empty also in node's `-pe`.
                 let is_separate = rest.iter().all(|it| for_code.contains(it)) && !attached.contains(&letter);
                 let value = if is_separate { arguments.next() } else { Some(word) };
-                code.extend(value.filter(|_| for_code.contains(&letter)));
-                file = value.filter(|_| runs_operand && letter == b'f').or(file);
+                if for_code.contains(&letter) {
+                    code.extend(value);
+                }
+                if runs_operand && letter == b'f' {
+                    file = value.or(file);
+                }
                 if letter == b'm' && valued.contains(&letter) {
                     file = value;
                     break;
@@ -141,8 +149,10 @@ fn of_interpreter(words: &[Word]) -> Option<Code<'_>> {
         }
     }
     let is_on_stdin = file.map_or(!runs_operand, is_stdin) && (runs_operand || code.is_empty());
-    code.extend(operand.filter(|_| code.is_empty() && file.is_none()));
-    let file = file.filter(|_| runs_operand || code.is_empty());
+    if code.is_empty() && file.is_none() {
+        code.extend(operand);
+    }
+    let file = if runs_operand || code.is_empty() { file } else { None };
     let is_sed = matches!(program.name(), b"sed" | b"gsed");
     Some(Code { words: code, file, is_on_stdin, is_sed, example })
 }

@@ -122,7 +122,8 @@ impl<'a> Scanner<'a> {
         let mut list = List { command: self.begin_command(None), ..List::default() };
         loop {
             let command = &self.script.commands[list.command];
-            let (pipeline, is_empty) = (command.pipeline, command.words.is_empty());
+            let pipeline = command.pipeline;
+            let is_empty = command.words.is_empty();
             let is_unused = is_empty && command.assignments.is_empty() && !command.is_compound;
             match self.rest {
                 [] => return,
@@ -204,7 +205,8 @@ impl<'a> Scanner<'a> {
         let first = command.words.first().map(|first| &first.text[..]);
         match (first, source) {
             (None, b"esac") if list.cases > 0 => {
-                (list.cases, list.is_pattern) = (list.cases - 1, false);
+                list.cases -= 1;
+                list.is_pattern = false;
                 command.is_compound = true;
             }
             _ if list.is_pattern => {}
@@ -218,7 +220,9 @@ impl<'a> Scanner<'a> {
                 self.script.bashisms.push("function NAME");
             }
             (Some(b"case"), b"in") if command.words.len() == 2 => {
-                (list.cases, list.is_pattern, command.is_compound) = (list.cases + 1, true, true);
+                list.cases += 1;
+                list.is_pattern = true;
+                command.is_compound = true;
                 list.command = self.begin_command(None);
             }
             (None, _) if is_assignment(source) => command.assignments.push(word),
@@ -244,7 +248,9 @@ impl<'a> Scanner<'a> {
                 self.script.commands[command].inputs.push(word);
             }
             b"<<" | b"<<-" => {
-                self.script.places[word.places].iter_mut().for_each(|place| place.context = Context::QuotedDocument);
+                for place in &mut self.script.places[word.places] {
+                    place.context = Context::QuotedDocument;
+                }
                 let source = &before[..before.len() - self.rest.len()];
                 let is_quoted = source.iter().any(|byte| b"'\"\\".contains(byte));
                 let delimiter = if is_quoted { word.text } else { source.to_vec() };
@@ -261,11 +267,12 @@ impl<'a> Scanner<'a> {
 
     fn read_documents(&mut self) {
         for document in mem::take(&mut self.documents) {
-            let (mut body, mut is_continued) = (Vec::new(), false);
+            let mut body = Vec::new();
+            let mut is_continued = false;
             while !self.rest.is_empty() {
                 let line = self.take(until(self.rest, b"\n") + 1);
                 let line = &line[line.iter().take_while(|byte| document.strips_tabs && **byte == b'\t').count()..];
-                let text = line.strip_suffix(b"\n").unwrap_or(line);
+                let text = line.trim_suffix(b"\n");
                 if text == document.delimiter && !is_continued {
                     self.inside(text, |inner| inner.literal(text.len(), Context::QuotedDocument, &mut Word::default()));
                     break;
@@ -311,12 +318,14 @@ impl<'a> Scanner<'a> {
     }
 
     fn begin_word(&self) -> Word {
-        let (places, variables) = (self.script.places.len(), self.script.variables.len());
+        let places = self.script.places.len();
+        let variables = self.script.variables.len();
         Word { places: places..places, variables: variables..variables, ..Word::default() }
     }
 
     fn end_word(&self, mut word: Word) -> Word {
-        (word.places.end, word.variables.end) = (self.script.places.len(), self.script.variables.len());
+        word.places.end = self.script.places.len();
+        word.variables.end = self.script.variables.len();
         word
     }
 
@@ -433,7 +442,7 @@ impl<'a> Scanner<'a> {
             match first {
                 b'}' => return self.skip(1),
                 _ if is_substring => self.piece(Context::Arithmetic, ignored),
-                _ if is_pattern && context != Context::Arithmetic || context == Context::Word => {
+                _ if (is_pattern && context != Context::Arithmetic) || context == Context::Word => {
                     let start = self.script.places.len();
                     self.unquoted_piece(ignored);
                     if context == Context::Document {
@@ -464,7 +473,7 @@ impl<'a> Scanner<'a> {
         loop {
             match self.rest {
                 [] | [b'`', ..] => break,
-                [b'\\', next, ..] if b"$`\\".contains(next) || *next == b'"' && context == Context::DoubleQuotes => {
+                [b'\\', next, ..] if b"$`\\".contains(next) || (*next == b'"' && context == Context::DoubleQuotes) => {
                     self.skip(1);
                 }
                 _ => {}
@@ -494,7 +503,8 @@ impl<'a> Scanner<'a> {
 
     fn nested(&mut self, read: impl FnOnce(&mut Self)) {
         if self.depth == MAX_DEPTH {
-            (self.script.is_too_deep, self.rest) = (true, b"");
+            self.script.is_too_deep = true;
+            self.rest = b"";
             return;
         }
         self.depth += 1;
@@ -521,7 +531,7 @@ impl<'a> Scanner<'a> {
 
 /// Returns true if a backslash quotes `byte` in this context.
 fn is_escapable(byte: u8, context: Context) -> bool {
-    context == Context::Word || b"$`\\".contains(&byte) || byte == b'"' && context == Context::DoubleQuotes
+    context == Context::Word || b"$`\\".contains(&byte) || (byte == b'"' && context == Context::DoubleQuotes)
 }
 
 pub(super) fn is_name(text: &[u8]) -> bool {

@@ -56,7 +56,9 @@ pub(super) fn delimited(scripts: &[&Word]) -> Vec<Delimited> {
         may_execute |= !is_harmless || word.direct.len() != word.places.len();
     }
     if may_execute {
-        found.iter_mut().for_each(|placeholder| placeholder.slot.is_text = false);
+        for placeholder in &mut found {
+            placeholder.slot.is_text = false;
+        }
     }
     found
 }

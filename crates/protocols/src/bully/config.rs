@@ -5,11 +5,11 @@ use std::hash::{Hash, Hasher};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use netbelt_wire::defaults::{BULLY_GRACE, BULLY_HEARTBEAT, BULLY_TIMEOUT};
+use netbelt_wire::mutant;
 use thiserror::Error;
 
 use super::types::{Id, Rule};
-use netbelt_wire::defaults::{BULLY_GRACE, BULLY_HEARTBEAT, BULLY_TIMEOUT};
-use netbelt_wire::mutant;
 
 /// Configuration of a node. All fields except `id`, `peers` and `drains` must be the same on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]

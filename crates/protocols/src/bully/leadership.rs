@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
+
 use super::contact::for_main_lane;
 use super::message::{Body, Event, Promise, Reason, Timer};
 use super::state::{Bully, Role};
 use super::types::{Id, Term};
 use crate::one_way::Pinging;
 use crate::protocol::Effects;
-use netbelt_wire::mutant;
-use netbelt_wire::time::Time;
 
 impl Bully {
     /// Makes this node the leader and announces it to all peers. In classic mode, this starts a new term. In quorum mode, the vote request
@@ -126,7 +127,7 @@ impl Bully {
         }
         let is_older = match self.role {
             Role::Follower { leader: Some((leader, _)), .. } => {
-                term < previous_term || term == previous_term && self.config.rule.prefers(leader, from)
+                term < previous_term || (term == previous_term && self.config.rule.prefers(leader, from))
             }
             Role::Follower { leader: None, .. }
             | Role::Candidate { .. }

@@ -7,13 +7,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use netbelt_wire::mutant;
+use netbelt_wire::quorum::majority;
+use netbelt_wire::time::Time;
+
 use super::message::{Promise, Reason};
 use super::state::{Bully, Role};
 use super::types::{Id, Term};
 use crate::protocol::Effects;
-use netbelt_wire::mutant;
-use netbelt_wire::quorum::majority;
-use netbelt_wire::time::Time;
 
 /// Limits the term from a wrong clock to one that the peers accept.
 const MAX_CLOCK_TERM: u64 = (1 << 31) - 1;
@@ -89,6 +90,6 @@ impl Bully {
     /// Reads the clock if this node knows no term.
     fn first_term_clock(&self, now: Time) -> Option<Duration> {
         let is_needed = self.highest_term == Term(0) && !mutant!("bully_first_term_ignores_clock");
-        self.clock_origin.filter(|_| is_needed).map(|origin| origin + now.since_epoch())
+        if is_needed { self.clock_origin.map(|origin| origin + now.since_epoch()) } else { None }
     }
 }

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use super::types::{Id, Rule, Term};
 use netbelt_wire::time::Time;
+
+use super::types::{Id, Rule, Term};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Message {

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
+
 use super::message::{Body, Message};
 use super::state::{Bully, Role};
 use super::types::{Id, Term};
 use crate::one_way::{Ping, Pinging, is_overdue};
 use crate::protocol::Effects;
-use netbelt_wire::mutant;
-use netbelt_wire::time::Time;
 
 impl Pinging for Bully {
     fn message_of(ping: Ping) -> Message {
@@ -26,7 +27,8 @@ impl Pinging for Bully {
     }
 
     fn own_ping(&self, now: Time) -> Ping {
-        let (is_leader, overdue) = (matches!(self.role, Role::Leader { .. }), self.overdue_peers(now));
+        let is_leader = matches!(self.role, Role::Leader { .. });
+        let overdue = self.overdue_peers(now);
         let punctual = self.peers().filter_map(|(id, is_alive)| (is_alive && !overdue.contains(&id)).then_some(id));
         Ping {
             tenure: is_leader.then(|| self.one_way.tenure(now)),

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use netbelt_wire::time::Time;
+
 use super::config::Config;
 use super::message::{Body, Command, Event, Message, Promise, Reason, Timer};
 use super::state::{Bully, Role};
@@ -9,7 +11,6 @@ use super::types::{Id, Term};
 use super::{contact, invariants};
 use crate::one_way::Pinging;
 use crate::protocol::{Audience, Effects, Input, Observation, Protocol};
-use netbelt_wire::time::Time;
 
 impl Protocol for Bully {
     type Peer = Id;

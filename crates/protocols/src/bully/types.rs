@@ -3,8 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
-pub use crate::term::Term;
 use thiserror::Error;
+
+pub use crate::term::Term;
 
 /// Id of a node. It is a number because the election compares ids.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

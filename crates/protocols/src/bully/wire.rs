@@ -3,11 +3,11 @@
 //! A message consists of a tag, the term and the fields of its body, and has at most 18 bytes. A record consists of a term and an id.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use netbelt_wire::{Wire, WireError, at_end};
 
 use super::message::{Body, Message, Promise, Reason};
 use super::types::{Id, Term};
 use crate::wire::{put_time, take_time};
-use netbelt_wire::{Wire, WireError, at_end};
 
 mod tag {
     //! The first byte of a message.

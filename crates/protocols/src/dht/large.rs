@@ -55,7 +55,9 @@ pub fn split(value: &[u8]) -> Stored {
     index.put_slice(MAGIC);
     index.put_u64(value.len() as u64);
     index.put_slice(&Sha256::digest(value));
-    ids.iter().for_each(|id| index.put_slice(&id.0));
+    for id in &ids {
+        index.put_slice(&id.0);
+    }
     Stored { parts, value: string(&index) }
 }
 

@@ -6,10 +6,10 @@ pub mod name;
 pub mod record;
 
 use bytes::{Bytes, BytesMut};
+use netbelt_wire::{WireError, hex};
 use serde_json::{Map, Value, json};
 
 use crate::wire::bencode::{self, Decoder};
-use netbelt_wire::{WireError, hex};
 
 /// Maximum length of a string in one DHT item. With its bencode length prefix, the string fits the 1,000-byte limit of BEP 44.
 pub const MAX_STRING: usize = 995;

@@ -8,10 +8,10 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
+use netbelt_wire::hex;
 use sha2::{Digest, Sha256};
 
 use crate::kademlia::{Id, MAX_SALT};
-use netbelt_wire::hex;
 
 /// Maximum length of a name in bytes. A name should fit on one line.
 pub const MAX_NAME: usize = 255;
@@ -126,7 +126,10 @@ pub fn salt_word(salt: &[u8]) -> String {
 pub fn key(text: &str) -> Option<[u8; 32]> {
     // `hex::parse` skips spaces, so without this check a name with spaces could pass as a key.
     let is_key = text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    hex::parse(text.as_bytes()).ok().filter(|_| is_key)?.try_into().ok()
+    if !is_key {
+        return None;
+    }
+    hex::parse(text.as_bytes()).ok()?.try_into().ok()
 }
 
 impl fmt::Display for Name {

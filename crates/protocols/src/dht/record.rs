@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use netbelt_wire::hex;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::large::Index;
 use super::{MAX_STRING, unquoted};
 use crate::kademlia::{Id, Item, MAX_SALT, Signed};
-use netbelt_wire::hex;
 
 /// Maximum size of an item's bencoded value, which is the largest size that nodes store (BEP 44).
 const MAX_ITEM: usize = MAX_STRING + 5;
@@ -132,6 +132,8 @@ pub fn values(items: impl IntoIterator<Item = Item>) -> Vec<Value> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use bytes::Bytes;
     use ed25519_dalek::SigningKey;
     use proptest::prelude::*;
@@ -153,7 +155,7 @@ mod tests {
             assert_eq!(item(&line.replacen(from, to, 1)), Err(InvalidRecord::Forged), "{from}");
         }
         for (from, to) in [("\"seq\":7", "\"seq\":-7"), ("\"seq\":7,", ""), ("68656c6c6f", "68656c6c6"), ("{", "")] {
-            assert!(matches!(item(&line.replacen(from, to, 1)), Err(InvalidRecord::Form(_))), "{from}");
+            assert_matches!(item(&line.replacen(from, to, 1)), Err(InvalidRecord::Form(_)), "{from}");
         }
         let long = line_of_length(MAX_ITEM + 1);
         assert!(item(&long).unwrap_err().to_string().contains("1001 bytes"));
@@ -166,7 +168,9 @@ mod tests {
 
     #[test]
     fn newest_version_of_duplicate_item_is_kept() {
-        let (old, new, other) = (mutable(b"", 1, b"a"), mutable(b"", 2, b"b"), mutable(b"x", 1, b"c"));
+        let old = mutable(b"", 1, b"a");
+        let new = mutable(b"", 2, b"b");
+        let other = mutable(b"x", 1, b"c");
         for all in [[&new, &old, &other], [&old, &other, &new]] {
             let newest = newest(all.map(Item::clone));
             assert!(newest.len() == 2 && newest.contains(&new) && newest.contains(&other), "{newest:?}");
@@ -181,7 +185,8 @@ mod tests {
             let head = Item::mutable(&SigningKey::from_bytes(&[7; 32]), Bytes::new(), seq, stored.value);
             (head, stored.parts)
         };
-        let ((old, old_parts), (new, mut new_parts)) = (version(1, 20_000), version(2, 15_000));
+        let (old, old_parts) = version(1, 20_000);
+        let (new, mut new_parts) = version(2, 15_000);
         let other = Item::immutable(string(b"other"));
         let found = values([old_parts, new_parts.clone(), vec![new.clone(), old, other.clone()]].concat());
         new_parts.sort_by_key(Item::target);

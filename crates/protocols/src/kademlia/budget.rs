@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use netbelt_wire::time::Time;
+
 use super::config::Limits;
 use super::endpoint::{Endpoint, Source};
-use netbelt_wire::time::Time;
 
 /// Size of the largest response, which fills a datagram.
 const MAX_RESPONSE_BYTES: u64 = 1_472;
@@ -29,7 +30,8 @@ impl Budget {
         if to.is_local() {
             return true;
         }
-        let (second, bytes) = (now.since_epoch().as_secs(), bytes as u64);
+        let second = now.since_epoch().as_secs();
+        let bytes = bytes as u64;
         if second != self.second {
             *self = Self { second, ..Self::default() };
         }
@@ -68,7 +70,8 @@ impl Newcomers {
         if !at.is_local() {
             let minute = now.since_epoch().as_secs() / 60;
             if minute != self.minute {
-                (self.minute, self.count) = (minute, 0);
+                self.minute = minute;
+                self.count = 0;
                 self.by_source.clear();
             }
             // Check the total limit first, so that a flood of forged addresses cannot grow the `by_source` map without bound.

@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 use super::endpoint::Endpoint;
 use super::id::Id;
@@ -15,8 +17,6 @@ use super::items::Items;
 use super::message::{Contact, Method};
 use super::table::{Change, K, Table};
 use super::trickle::Trickle;
-use netbelt_wire::mutant;
-use netbelt_wire::time::Time;
 
 /// Each routing table change starts a scan for stored items that other nodes need. If this many scans are already pending, the node starts
 /// no new scan. It then relies on the other nodes that store the same items.
@@ -95,7 +95,9 @@ impl Handovers {
             }
         }
         self.resume_at = None;
-        let (mut offers, mut blocked, mut examined) = (Vec::new(), 0, 0);
+        let mut offers = Vec::new();
+        let mut blocked = 0;
+        let mut examined = 0;
         while self.offers.len() < MAX_OFFERS && blocked < self.passes.len() {
             if examined == ITEMS_AT_ONCE {
                 self.resume_at = Some(now + PAUSE);
@@ -114,7 +116,9 @@ impl Handovers {
             }
             blocked = 0;
             self.passes.push_back((change, Some(target)));
-            foreign.into_iter().for_each(|to| self.trickle.add(now, own, table, to, target));
+            for to in foreign {
+                self.trickle.add(now, own, table, to, target);
+            }
             offers.extend(recipients.into_iter().map(|to| (to, target)).filter(|offer| self.begin_offer(*offer)));
         }
         while let Some(&(due, target, to)) = self.misplaced.first()

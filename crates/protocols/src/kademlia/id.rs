@@ -86,7 +86,10 @@ impl FromStr for Id {
         for (byte, digits) in id.0.iter_mut().zip(text.as_bytes().chunks(2)) {
             let digits = std::str::from_utf8(digits).map_err(|_| explain())?;
             let is_digit = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-            *byte = u8::from_str_radix(digits, 16).ok().filter(|_| is_digit).ok_or_else(explain)?;
+            if !is_digit {
+                return Err(explain());
+            }
+            *byte = u8::from_str_radix(digits, 16).map_err(|_| explain())?;
         }
         Ok(id)
     }
@@ -118,7 +121,8 @@ mod tests {
     fn distance_is_xor_of_both_ids() {
         let id = |first: u8, last: u8| {
             let mut id = Id::default();
-            (id.0[0], id.0[19]) = (first, last);
+            id.0[0] = first;
+            id.0[19] = last;
             id
         };
         let distance = |a: Id, b: Id| (a.distance(b).bits(), b.distance(a).bits());
@@ -138,7 +142,8 @@ mod tests {
             ("077c858ae3a5c2e85e86256912782a81e5350935", "2001:db8:85a3:1234::3c"), // ids chosen by libtorrent 2.0.8
             ("29856309dd98d538828aaf6a4354021f09fe3c31", "2a02:1210:7abc:de00::3c"),
         ] {
-            let (id, ip): (Id, IpAddr) = (id.parse().unwrap(), ip.parse().unwrap());
+            let id: Id = id.parse().unwrap();
+            let ip: IpAddr = ip.parse().unwrap();
             assert!(id.fits(ip) && !Id([0; 20]).fits(ip), "{ip}");
         }
         let other = Id([0xff; 20]);

@@ -5,17 +5,17 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 use super::config::Limits;
 use super::endpoint::{Endpoint, Source};
 use super::id::Id;
 use super::item::{Item, Signed};
 use super::message::Refusal;
-use netbelt_wire::mutant;
-use netbelt_wire::time::Time;
 
 /// By default, a node deletes an item that no client has renewed within this time (BEP 44).
-pub const LIFETIME: Duration = Duration::from_secs(2 * 60 * 60);
+pub const LIFETIME: Duration = Duration::from_hours(2);
 /// Bytes of memory that an item needs in addition to its value.
 const OVERHEAD: usize = 256;
 
@@ -69,7 +69,8 @@ impl Items {
 
     /// Stores an item if its signature and sequence number are valid (BEP 44). Returns true if no item had this id before.
     pub(super) fn put(&mut self, new: &StoredItem, cas: Option<i64>, change: u64) -> Result<bool, Refusal> {
-        let (item, target) = (&new.item, new.item.target());
+        let item = &new.item;
+        let target = new.item.target();
         let old = self.get(target);
         if old != Some(item) && !item.is_genuine() && !mutant!("dht_signature_unchecked") {
             return Err(Refusal::new(Refusal::BAD_SIGNATURE, "invalid signature"));
@@ -107,7 +108,7 @@ impl Items {
         let old = self.stored(target);
         let is_new = old.is_none();
         let bytes = self.bytes + cost(&new.item) - old.map_or(0, |old| cost(&old.item));
-        if bytes > self.limits.item_bytes || is_new && self.len() >= self.limits.items {
+        if bytes > self.limits.item_bytes || (is_new && self.len() >= self.limits.items) {
             return Err(Refusal::new(Refusal::SERVER, "the store is full"));
         }
         // Keep the later expiry time, because a copy from another node may expire sooner than the stored item.
@@ -137,7 +138,9 @@ impl Items {
         let has_expired = |stored: &StoredItem| stored.expires <= now && !mutant!("dht_items_never_expire");
         let expired = self.by_target.iter().filter(|(_, (_, stored))| has_expired(stored));
         let expired: Vec<_> = expired.map(|(target, _)| *target).collect();
-        expired.iter().for_each(|target| drop(self.remove(*target)));
+        for target in &expired {
+            self.remove(*target);
+        }
         expired
     }
 }

@@ -215,8 +215,10 @@ impl Lookup {
     /// Three kinds of candidates are returned in addition, without counting towards `width`: nodes within `crowd_radius`, nodes that store
     /// no data, and further nodes at the same public address. Otherwise a single attacker could supply all `width` candidates.
     fn window(&self, width: usize) -> impl Iterator<Item = &Candidate> {
-        let (mut regular_left, mut crowded_left, mut skips_left, mut same_source_left) =
-            (width, K, MAX_SKIPPED, width - 1);
+        let mut regular_left = width;
+        let mut crowded_left = K;
+        let mut skips_left = MAX_SKIPPED;
+        let mut same_source_left = width - 1;
         let take = |left: &mut usize| left.checked_sub(1).map(|rest| *left = rest).is_some();
         let mut sources = Vec::new();
         let candidates =
@@ -256,7 +258,7 @@ impl Lookup {
         let lacks_places = || !matches!(self.probes, Probes::Off) && self.is_short_of(K);
         let due = self.bootstrap_addrs.iter().find(|(_, (state, id))| match state {
             State::NotQueried => true,
-            State::TimedOut { is_retry: false } => self.window(K).next().is_none() || id.is_some() && lacks_places(),
+            State::TimedOut { is_retry: false } => self.window(K).next().is_none() || (id.is_some() && lacks_places()),
             State::TimedOut { is_retry: true } | State::InFlight | State::Responded { .. } => false,
         });
         due.map(|(at, _)| *at)
@@ -276,7 +278,8 @@ impl Lookup {
             return Some(LookupQuery { at, id: None, depth: 1, kind });
         }
         if let Some((next, probes)) = self.query_for_nodes() {
-            (self.waits_for_nodes, self.probes) = (true, probes);
+            self.waits_for_nodes = true;
+            self.probes = probes;
             return Some(next);
         }
         if self.in_flight >= self.max_in_flight && !self.has_converged {
@@ -298,7 +301,7 @@ impl Lookup {
     fn retry_candidate(&self) -> Option<&Candidate> {
         let timed_out =
             self.by_distance.values().find(|candidate| candidate.state == State::TimedOut { is_retry: false });
-        timed_out.filter(|_| self.in_flight == 0 && self.is_short_of(K))
+        if self.in_flight == 0 && self.is_short_of(K) { timed_out } else { None }
     }
 
     /// Returns a follow-up query for more nodes, and the value that the caller must assign to `self.probes`. Such a query is needed if all
@@ -325,9 +328,14 @@ impl Lookup {
             // Choose the size of the id ranges so that each range holds about as many nodes as fit into one response.
             Probes::Off | Probes::NotStarted => (1 << self.by_distance.keys().nth(K - 1)?.0.high().checked_ilog2()?, 1),
         };
-        let offset = size.checked_mul(number).filter(|_| number <= MAX_PROBES && self.is_short_of(self.width))?;
+        let offset = size.checked_mul(number)?;
+        if number > MAX_PROBES || !self.is_short_of(self.width) {
+            return None;
+        }
         let mut around = self.target;
-        around.0.iter_mut().zip(offset.to_be_bytes()).for_each(|(byte, bits)| *byte ^= bits);
+        for (byte, bits) in around.0.iter_mut().zip(offset.to_be_bytes()) {
+            *byte ^= bits;
+        }
         let node = responsive().min_by_key(|node| node.contact.id.distance(around))?;
         Some((query(node, around), Probes::Started { size, next: number + 1 }))
     }
@@ -351,7 +359,8 @@ impl Lookup {
             Some(_) => {}
             None => drop(self.bootstrap_addrs.insert(query.at, (state, None))),
         }
-        let (before, place) = (self.closest_known(), self.key(response.from));
+        let before = self.closest_known();
+        let place = self.key(response.from);
         // A slow node may respond to both the first query and the fallback. The fallback is a `find_node` query, whose response has no write
         // token. So never overwrite a response that had a token.
         if !self.by_distance.get(&place).is_some_and(|node| matches!(node.state, State::Responded { stores: true, .. }))
@@ -421,7 +430,7 @@ impl Lookup {
 
     /// Returns the addresses of the nodes that would be among the closest eight, but have timed out or returned no write token.
     pub(super) fn skipped(&self) -> impl Iterator<Item = Endpoint> {
-        let last = self.window(K).last().filter(|_| !self.is_short_of(K));
+        let last = if self.is_short_of(K) { None } else { self.window(K).last() };
         let radius = last.map(|last| last.contact.id.distance(self.target));
         let bootstrap_nodes =
             self.bootstrap_addrs.iter().filter_map(|(at, (state, id))| Some((Contact { id: (*id)?, at: *at }, *state)));

@@ -1,5 +1,6 @@
 //! The state of a node in either the IPv4 or the IPv6 network (BEP 32): its id, routing table and stored data.
 
+use netbelt_wire::time::Time;
 use rand_chacha::ChaCha8Rng;
 
 use super::config::Limits;
@@ -11,7 +12,6 @@ use super::probes::Probes;
 use super::table::Table;
 use super::token::Tokens;
 use super::votes::Votes;
-use netbelt_wire::time::Time;
 
 /// A lookup suspects a Sybil attack if the eighth-closest node is this many times closer to the target than usual. False alarms occur once
 /// in 1,000 lookups.

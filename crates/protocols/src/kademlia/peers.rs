@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use netbelt_wire::time::Time;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
 use super::config::Limits;
 use super::endpoint::{Endpoint, Family};
 use super::id::{Distance, Id};
-use netbelt_wire::time::Time;
 
 /// A peer expires unless it announces itself again within this time. BitTorrent clients announce every 15 to 30 minutes.
-const PEER_LIFETIME: Duration = Duration::from_secs(45 * 60);
+const PEER_LIFETIME: Duration = Duration::from_mins(45);
 /// Maximum number of peers per torrent that may have the same IP address. It is above 1, because several users may share an address.
 const MAX_PORTS_PER_ADDRESS: usize = 16;
 /// Maximum number of peers in a response. With this many peers, the whole response still fits into one datagram.

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use netbelt_wire::time::Time;
+
 use super::api::RequestId;
 use super::endpoint::{Endpoint, Family};
 use super::id::Id;
 use super::lookup::LookupQuery;
 use super::storing::Step;
-use netbelt_wire::time::Time;
 
 /// How long after sending a query the node still accepts a late response.
 pub(super) const LATE_RESPONSE_LIMIT: Duration = Duration::from_secs(10);

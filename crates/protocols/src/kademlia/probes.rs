@@ -9,9 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use netbelt_wire::time::Time;
+
 use super::endpoint::Endpoint;
 use super::id::Id;
-use netbelt_wire::time::Time;
 
 pub(super) const PROBE_INTERVAL: RangeInclusive<Duration> = Duration::from_secs(15)..=Duration::from_secs(25);
 /// Each of up to `MAX_LOST` addresses of a list is probed within this many rounds.
@@ -74,7 +75,8 @@ impl Probes {
         if now.since(self.last_round) < *PROBE_INTERVAL.start() {
             return None;
         }
-        (self.round, self.last_round) = (self.round + 1, now);
+        self.round += 1;
+        self.last_round = now;
         let lost = self.lost();
         let addrs = [bootstrap_addrs, &lost].into_iter().flat_map(|list| {
             let rounds = list.len().clamp(1, ROUNDS).max(list.len().div_ceil(PER_ROUND));

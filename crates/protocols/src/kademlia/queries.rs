@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_wire::time::Time;
 use rand_chacha::rand_core::Rng;
 
 use super::api::Search;
@@ -13,7 +14,6 @@ use super::message::{Body, Contact, Message, Method, Query, Refusal, Reply, Want
 use super::node::Kademlia;
 use super::pending::{LATE_RESPONSE_LIMIT, PendingQuery, Purpose, State, Transaction};
 use crate::protocol::Effects;
-use netbelt_wire::time::Time;
 
 /// Maximum number of pending queries. This is enough for all chunks of a large value, and needs only a few megabytes.
 const MAX_PENDING_QUERIES: usize = 1 << 16;
@@ -43,7 +43,7 @@ impl Kademlia {
             }
         };
         let Some(method) = self.method(now, &pending) else { return self.abandon(&pending) };
-        if !pending.is_charged || self.pace.first(to.source()).is_none() && self.pace.try_charge(now, to.source()) {
+        if !pending.is_charged || (self.pace.first(to.source()).is_none() && self.pace.try_charge(now, to.source())) {
             return self.send(now, transaction, pending, method, out);
         }
         self.queries.insert(transaction, pending);
@@ -121,7 +121,8 @@ impl Kademlia {
             Purpose::Refresh(_) => self.can_reach(pending.to.family().other()),
             Purpose::Ping | Purpose::Probe | Purpose::Store { .. } | Purpose::Offer { .. } => false,
         };
-        let (id, want) = (self.networks[&pending.to.family()].id, Want { v4: wants_both, v6: wants_both });
+        let id = self.networks[&pending.to.family()].id;
+        let want = Want { v4: wants_both, v6: wants_both };
         let read_only = self.config.read_only || pending.purpose == Purpose::Probe;
         let query = Query { id, read_only, want, method };
         out.send(pending.to, Message::new(Bytes::copy_from_slice(&transaction), Body::Query(query)));
@@ -178,8 +179,9 @@ impl Kademlia {
 
     fn on_query_timeout(&mut self, now: Time, pending: &PendingQuery, out: &mut Effects<Self>) {
         self.newcomers.on_end(pending.to);
-        let (to, id) = (pending.to, pending.id);
-        let is_watched = self.is_watched(to, id) || pending.purpose == Purpose::Probe && self.may_probe(to);
+        let to = pending.to;
+        let id = pending.id;
+        let is_watched = self.is_watched(to, id) || (pending.purpose == Purpose::Probe && self.may_probe(to));
         // Of many concurrent queries, a few are lost. That is no sign of failure if the node has responded to others.
         if self.responded_at.get(&to).is_none_or(|at| *at <= pending.sent_at) {
             self.unresponsive.on_timeout(now, to);
@@ -249,7 +251,8 @@ impl Kademlia {
         let is_match = |pending: &&PendingQuery| pending.to == from && pending.state != State::Queued;
         let Some(pending) = self.queries.get(&transaction).filter(is_match).copied() else { return };
         self.queries.remove(&transaction);
-        let (round_trip, old_timeout) = (now.since(pending.sent_at), self.round_trips.timeout(None));
+        let round_trip = now.since(pending.sent_at);
+        let old_timeout = self.round_trips.timeout(None);
         self.round_trips.on_response(round_trip);
         self.unresponsive.on_response(from);
         if self.networks.get(&from.family()).is_some_and(|network| network.table.is_small()) {

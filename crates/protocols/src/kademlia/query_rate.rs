@@ -6,10 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use super::endpoint::{Endpoint, Source};
-use super::pending::{Transaction, free_if_empty};
 use netbelt_wire::mutant;
 use netbelt_wire::time::Time;
+
+use super::endpoint::{Endpoint, Source};
+use super::pending::{Transaction, free_if_empty};
 
 /// Average interval between two queries to one address, which allows four queries per second.
 const CHARGE: Duration = Duration::from_millis(250);
@@ -37,7 +38,8 @@ struct Account {
 impl QueryRate {
     /// Returns true if the rate limit allows a query now. If so, counts the query against the limit.
     pub(super) fn try_charge(&mut self, now: Time, to: Source) -> bool {
-        let (now, account) = (now.since_epoch(), self.accounts.entry(to).or_default());
+        let now = now.since_epoch();
+        let account = self.accounts.entry(to).or_default();
         let is_allowed = account.paid_at <= now + CREDIT || mutant!("dht_no_pace");
         if is_allowed {
             account.paid_at = account.paid_at.max(now) + CHARGE;
@@ -116,7 +118,8 @@ mod tests {
 
     #[test]
     fn all_netbelt_nodes_at_one_private_address_are_exempt() {
-        let (mut pace, port) = (QueryRate::default(), |port| Endpoint::new([10, 0, 0, 1].into(), port));
+        let mut pace = QueryRate::default();
+        let port = |port| Endpoint::new([10, 0, 0, 1].into(), port);
         pace.try_charge(Time::ZERO, port(1).source());
         pace.refund(port(1));
         pace.refund(port(2));

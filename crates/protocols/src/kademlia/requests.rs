@@ -1,5 +1,8 @@
 //! Runs the search and store requests of the application.
 
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
+
 use super::api::{Event, Hop, Place, RequestId, Search, Store};
 use super::endpoint::{Endpoint, Family};
 use super::items::StoredItem;
@@ -12,8 +15,6 @@ use super::search::SearchState;
 use super::storing::{Step, StoreState};
 use super::table::K;
 use crate::protocol::Effects;
-use netbelt_wire::mutant;
-use netbelt_wire::time::Time;
 
 /// Number of known nodes with which a search starts. The closest eight are not enough, because all of them may be offline.
 const INITIAL_CANDIDATES: usize = 3 * K;
@@ -31,7 +32,8 @@ impl Kademlia {
         trace: bool,
         out: &mut Effects<Self>,
     ) {
-        let (target, places) = (search.target(), search.required_places());
+        let target = search.target();
+        let places = search.required_places();
         let is_urgent = matches!(search, Search::Item { first: true, .. });
         let mut searching = SearchState::new(search, now, deadline, trace);
         for (family, network) in &self.networks {
@@ -92,7 +94,10 @@ impl Kademlia {
 
     /// Records that a search's query has failed or timed out. If a late response may still arrive, `sent_at` is the query's send time.
     pub(super) fn on_search_failure(&mut self, id: SearchId, next: LookupQuery, sent_at: Option<Time>) {
-        let Some(searching) = self.searches.get_mut(&id).filter(|_| next.kind != QueryKind::Repeat) else { return };
+        if next.kind == QueryKind::Repeat {
+            return;
+        }
+        let Some(searching) = self.searches.get_mut(&id) else { return };
         if !matches!(next.kind, QueryKind::Nodes(_)) {
             searching.on_failure(next, sent_at);
         }
@@ -113,7 +118,8 @@ impl Kademlia {
         let Purpose::Search { search, next, .. } = pending.purpose else { return };
         let is_same_host = self.is_same_host(pending.to);
         let Some(searching) = self.searches.get_mut(&search) else { return };
-        let (family, in_time) = (pending.to.family(), pending.state == State::Sent);
+        let family = pending.to.family();
+        let in_time = pending.state == State::Sent;
         let Some(reply) = reply else {
             if in_time {
                 self.on_search_failure(search, next, None);
@@ -170,7 +176,10 @@ impl Kademlia {
             (next.kind, response),
             (QueryKind::Subject | QueryKind::Fallback, _) | (QueryKind::Retry | QueryKind::Repeat, Some(_))
         );
-        let Some(searching) = searching.filter(|_| is_hop) else { return };
+        if !is_hop {
+            return;
+        }
+        let Some(searching) = searching else { return };
         let node_id = response.map(|(_, reply)| reply.id).or(pending.id);
         let hop = Hop {
             at: pending.to,

@@ -24,7 +24,8 @@ pub(super) struct RoundTrips {
 impl RoundTrips {
     pub(super) fn on_response(&mut self, round_trip: Duration) {
         let Some(smoothed) = self.smoothed else {
-            (self.smoothed, self.variation) = (Some(round_trip), round_trip / 2);
+            self.smoothed = Some(round_trip);
+            self.variation = round_trip / 2;
             return;
         };
         self.variation = (self.variation * 3 + smoothed.abs_diff(round_trip)) / 4;

@@ -3,6 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
+
 use super::api::{Found, Place, Search, count_nodes};
 use super::endpoint::{Endpoint, Family};
 use super::id::Id;
@@ -11,8 +14,6 @@ use super::lookup::{Lookup, LookupQuery, QueryKind};
 use super::message::{Contact, Method, Reply};
 use super::storing::ENOUGH_COPIES;
 use super::table::K;
-use netbelt_wire::mutant;
-use netbelt_wire::time::Time;
 
 /// Number of nodes that must respond without the item before a search reports the item as missing. The closest nodes alone are not enough,
 /// because they may have joined the network after the item was stored.
@@ -126,7 +127,7 @@ impl SearchState {
     /// query, or may always ignore it.
     pub(super) fn retries(&self, at: Endpoint, is_netbelt: bool) -> u8 {
         let has_timed_out = self.overdue.contains_key(&at);
-        if is_netbelt || has_timed_out && self.places.is_empty() { MAX_RETRIES } else { has_timed_out.into() }
+        if is_netbelt || (has_timed_out && self.places.is_empty()) { MAX_RETRIES } else { has_timed_out.into() }
     }
 
     /// Verifies an item and keeps the newest version seen. Returns the item if it is genuine.
@@ -147,7 +148,10 @@ impl SearchState {
         match &self.found.item {
             Some(best) if rank(best) > rank(&item) => {}
             Some(best) if rank(best) == rank(&item) => self.holders.push(holder),
-            Some(_) | None => (self.found.item, self.holders) = (Some(item.clone()), vec![holder]),
+            Some(_) | None => {
+                self.found.item = Some(item.clone());
+                self.holders = vec![holder];
+            }
         }
         Some(item)
     }
@@ -167,7 +171,7 @@ impl SearchState {
 
     /// Returns true if no query is left to send, or if the result cannot change.
     pub(super) fn is_done(&self) -> bool {
-        matches!(self.search, Search::Item { first: true, .. }) && self.has_immutable_item()
+        (matches!(self.search, Search::Item { first: true, .. }) && self.has_immutable_item())
             || self.lookups.values().all(Lookup::is_done)
     }
 
@@ -179,7 +183,9 @@ impl SearchState {
     pub(super) fn widen(&mut self) -> bool {
         let widens = matches!(self.search, Search::Item { .. }) && self.found.item.is_none() && !self.is_wide;
         if widens && !mutant!("dht_search_stops_at_eight") {
-            self.lookups.values_mut().for_each(|lookup| lookup.require(WIDE_SEARCH_NODES));
+            for lookup in self.lookups.values_mut() {
+                lookup.require(WIDE_SEARCH_NODES);
+            }
         }
         self.is_wide |= widens;
         widens

@@ -2,10 +2,11 @@
 //!
 //! Some nodes confirm a `put` without storing the item. A copy therefore counts only after it has been read back.
 
-use super::api::{Place, Store, Stored, count_nodes};
-use super::message::{Contact, Method, Refusal, Reply};
 use netbelt_wire::mutant;
 use netbelt_wire::time::Time;
+
+use super::api::{Place, Store, Stored, count_nodes};
+use super::message::{Contact, Method, Refusal, Reply};
 
 /// Number of attempts of each query.
 const ATTEMPTS: u8 = 2;
@@ -82,7 +83,8 @@ impl StoreState {
 
     /// Records the response of the node at index `place`, and returns the next step for that node.
     pub(super) fn on_response(&mut self, place: usize, response: Result<&Reply, &Refusal>) -> Step {
-        let (contact, mut next) = (self.places[place].contact, Step::Done);
+        let contact = self.places[place].contact;
+        let mut next = Step::Done;
         match (&self.data, self.steps[place], response) {
             (_, Step::Done, _) => {}
             (Store::Item { .. }, Step::Write, Ok(_)) if !mutant!("dht_put_not_read_back") => {
@@ -128,7 +130,9 @@ impl StoreState {
     }
 
     pub(super) fn end(mut self) -> Stored {
-        (0..self.places.len()).for_each(|place| self.abandon(place));
+        for place in 0..self.places.len() {
+            self.abandon(place);
+        }
         Stored { copies: count_nodes(self.holders), ..self.stored }
     }
 

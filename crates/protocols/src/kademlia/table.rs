@@ -11,14 +11,14 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
 use super::endpoint::Endpoint;
 use super::id::{Distance, Id};
 use super::message::Contact;
-use netbelt_wire::mutant;
-use netbelt_wire::time::Time;
 
 /// Kademlia's k: the size of a bucket and the number of copies of an item. Mainline uses 8 (BEP 5).
 pub(super) const K: usize = 8;
@@ -29,7 +29,7 @@ const NEAR_NODES: usize = 64;
 /// Typical table size in a large network: one bucket per id prefix, about three buckets for longer prefixes, and the nearest nodes.
 const TYPICAL_SIZE: usize = ((1 << PREFIX_BITS) - 1 + 3) * K + NEAR_NODES;
 /// Time without contact after which a node is pinged. Also the interval for refreshing a bucket that has free space (BEP 5).
-const REFRESH_INTERVAL: Duration = Duration::from_secs(15 * 60);
+const REFRESH_INTERVAL: Duration = Duration::from_mins(15);
 /// A node is removed after this many consecutive timeouts.
 const MAX_TIMEOUTS: u8 = 2;
 
@@ -104,7 +104,8 @@ impl Replacement {
 impl Table {
     pub(super) fn new(own: Id) -> Self {
         let buckets = vec![Bucket { end: 0, last_refresh: None }; 1 << PREFIX_BITS];
-        let (changes, foreign) = (Vec::new(), BTreeSet::new());
+        let changes = Vec::new();
+        let foreign = BTreeSet::new();
         Self { own, nodes: Vec::new(), buckets, replacements: Vec::new(), oldest_contact: 0, changes, foreign }
     }
 
@@ -162,7 +163,9 @@ impl Table {
             self.nodes.reserve_exact(if end == 0 { TYPICAL_SIZE } else { K }); // doubling would waste half of the memory
         }
         self.nodes.insert(self.buckets[index].end, node);
-        self.buckets[index..].iter_mut().for_each(|bucket| bucket.end += 1);
+        for bucket in &mut self.buckets[index..] {
+            bucket.end += 1;
+        }
         // The buckets near this node's id share one size limit. Adding a node to one of them can therefore overfill another.
         let is_over = |index: &usize| self.bucket(*index).len() > self.capacity(*index);
         if let Some(over) = (1 << PREFIX_BITS..index).find(is_over) {
@@ -173,7 +176,9 @@ impl Table {
     fn remove(&mut self, at: usize) {
         let node = self.nodes.remove(at);
         let index = self.bucket_index(node.contact.id);
-        self.buckets[index..].iter_mut().for_each(|bucket| bucket.end -= 1);
+        for bucket in &mut self.buckets[index..] {
+            bucket.end -= 1;
+        }
     }
 
     /// Returns true if the table or its replacement cache could accept `contact` as a new node, should `contact` respond to a ping.
@@ -197,7 +202,8 @@ impl Table {
 
     /// Returns the other nodes in the table that share the IP address of `at`. Returns no nodes if `at` is a local address.
     fn nodes_sharing_address(&self, at: Endpoint) -> impl Iterator<Item = Contact> {
-        let (source, nodes) = (at.source(), if at.is_local() { &[][..] } else { &self.nodes });
+        let source = at.source();
+        let nodes = if at.is_local() { &[][..] } else { &self.nodes };
         nodes.iter().map(|node| node.contact).filter(move |other| other.at != at && other.at.source() == source)
     }
 
@@ -231,8 +237,8 @@ impl Table {
         let shares_address = |contact: Contact| self.nodes_sharing_address(contact.at).next().is_some();
         let is_replaceable = |node: &RoutingEntry| {
             has_timed_out(node)
-                || has_valid_id(contact) && !has_valid_id(node.contact)
-                || shares_address(node.contact) && !shares_address(contact)
+                || (has_valid_id(contact) && !has_valid_id(node.contact))
+                || (shares_address(node.contact) && !shares_address(contact))
         };
         if let Some(evicted) = self.range(index..index + 1).find(|at| is_replaceable(&self.nodes[*at])) {
             self.nodes[evicted] = node;
@@ -357,7 +363,9 @@ impl Table {
 
     /// Returns all buckets in groups, ordered by increasing distance from `target`.
     fn buckets_by_distance(&self, target: Id) -> impl Iterator<Item = Range<usize>> {
-        let (own, index, end) = (prefix(self.own), self.bucket_index(target), self.buckets.len());
+        let own = prefix(self.own);
+        let index = self.bucket_index(target);
+        let end = self.buckets.len();
         (0..1 << PREFIX_BITS).flat_map(move |step| {
             let root = prefix(target) ^ step;
             // `nearer` is the range of buckets whose nodes share a longer id prefix with this node than `target` does. All nodes in those
@@ -375,13 +383,17 @@ impl Table {
     /// this node's own id, because the table holds all nodes near that id.
     pub(super) fn usual_radius(&self) -> Option<u64> {
         let around = self.closest(self.own, 2 * K);
-        let farthest = around.last().filter(|_| around.len() == 2 * K && self.len() > NEAR_NODES)?;
+        let farthest = around.last()?;
+        if around.len() != 2 * K || self.len() <= NEAR_NODES {
+            return None;
+        }
         Some(farthest.id.distance(self.own).high() / 2)
     }
 
     /// Returns the least recently seen node if it is due for a ping, and resets its `last_contact`.
     pub(super) fn next_stale_node(&mut self, now: Time) -> Option<Contact> {
-        let (now, interval) = (seconds(now), REFRESH_INTERVAL.as_secs() as Seconds);
+        let now = seconds(now);
+        let interval = REFRESH_INTERVAL.as_secs() as Seconds;
         if now < self.oldest_contact.saturating_add(interval) {
             return None;
         }
@@ -395,7 +407,9 @@ impl Table {
 
     /// Returns a random id in a bucket that has free space and is due for a refresh. Marks the bucket as refreshed.
     pub(super) fn next_refresh_target(&mut self, now: Time, rng: &mut ChaCha8Rng) -> Option<Id> {
-        let (now, root_buckets, own) = (seconds(now), 1 << PREFIX_BITS, prefix(self.own)); // ids with the prefix `own` are in deeper buckets
+        let now = seconds(now);
+        let root_buckets = 1 << PREFIX_BITS;
+        let own = prefix(self.own); // ids with the prefix `own` are in deeper buckets
         let is_due = |index: &usize| {
             let last_refresh = self.buckets[*index].last_refresh;
             last_refresh
@@ -411,7 +425,8 @@ impl Table {
         } else {
             let shared = index - root_buckets + PREFIX_BITS as usize;
             for bit in 0..=shared {
-                let (byte, mask) = (bit / 8, 0x80 >> (bit % 8));
+                let byte = bit / 8;
+                let mask = 0x80 >> (bit % 8);
                 let own = self.own.0[byte] & mask;
                 id.0[byte] = id.0[byte] & !mask | if bit == shared { own ^ mask } else { own };
             }
@@ -428,7 +443,9 @@ impl Table {
     }
 
     pub(super) fn schedule_full_refresh(&mut self) {
-        self.buckets.iter_mut().for_each(|bucket| bucket.last_refresh = None);
+        for bucket in &mut self.buckets {
+            bucket.last_refresh = None;
+        }
     }
 
     /// Rebuilds the table for a new id of this node. Entries that do not fit into their new bucket are dropped.
@@ -470,7 +487,9 @@ mod tests {
         let mut rng = ChaCha8Rng::seed_from_u64(7);
         let mut table = Table::new(random_contact(&mut rng, 0).id);
         let all: Vec<_> = (1..=count).map(|host| random_contact(&mut rng, host)).collect();
-        all.iter().for_each(|contact| table.on_response(Time::ZERO, *contact, Duration::ZERO));
+        for contact in &all {
+            table.on_response(Time::ZERO, *contact, Duration::ZERO);
+        }
         (table, all, rng)
     }
 
@@ -507,7 +526,9 @@ mod tests {
             table.contacts().filter(|known| table.bucket_index(known.id) < 1 << PREFIX_BITS).collect::<Vec<_>>()
         };
         let before = far(&table);
-        (3000..5000).for_each(|host| table.on_response(Time::ZERO, random_contact(&mut rng, host), Duration::ZERO));
+        for host in 3000..5000 {
+            table.on_response(Time::ZERO, random_contact(&mut rng, host), Duration::ZERO);
+        }
         assert_eq!(far(&table), before);
         assert!(table.on_timeout(before[0]).is_some(), "somebody waits for a place");
     }
@@ -529,7 +550,9 @@ mod tests {
         }
         let bound: Vec<_> =
             (1..1000).map(bound).filter(|contact| table.bucket_index(contact.id) == place).take(K + 1).collect();
-        bound.iter().for_each(|contact| table.on_response(Time::ZERO, *contact, Duration::ZERO));
+        for contact in &bound {
+            table.on_response(Time::ZERO, *contact, Duration::ZERO);
+        }
         let mut known: Vec<_> = table.contacts().collect();
         known.sort_unstable();
         let mut first = bound[..K].to_vec();

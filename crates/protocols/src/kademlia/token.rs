@@ -5,17 +5,17 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 use siphasher::sip::SipHasher24;
 
 use super::endpoint::Endpoint;
 use super::id::Id;
-use netbelt_wire::mutant;
-use netbelt_wire::time::Time;
 
 /// Interval at which the secret for write tokens is replaced. Tokens made with the previous secret stay valid (BEP 5).
-const ROTATION_INTERVAL: Duration = Duration::from_secs(5 * 60);
+const ROTATION_INTERVAL: Duration = Duration::from_mins(5);
 
 /// Issues and checks write tokens. Holds the current secret and the previous secret.
 #[derive(Clone, Debug)]
@@ -27,7 +27,9 @@ pub(super) struct Tokens {
 impl Tokens {
     pub(super) fn new(now: Time, rng: &mut ChaCha8Rng) -> Self {
         let mut tokens = Self { secrets: Default::default(), rotated_at: now };
-        tokens.secrets.iter_mut().for_each(|secret| rng.fill_bytes(secret));
+        for secret in &mut tokens.secrets {
+            rng.fill_bytes(secret);
+        }
         tokens
     }
 

@@ -7,10 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use netbelt_wire::time::Time;
+
 use super::id::{Distance, Id};
 use super::message::Contact;
 use super::table::{K, Table};
-use netbelt_wire::time::Time;
 
 /// Average interval between the queries that one recipient gets from all holders together.
 const SHARED_INTERVAL: Duration = Duration::from_secs(1);

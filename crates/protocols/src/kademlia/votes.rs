@@ -23,7 +23,8 @@ impl Votes {
         if voter.is_local() || seen.is_local() {
             return None; // local addresses reveal nothing about the public address
         }
-        let (voter, seen) = (voter.subnet(), seen.ip());
+        let voter = voter.subnet();
+        let seen = seen.ip();
         self.latest.retain(|(other, _)| *other != voter);
         if self.latest.len() == MAX_VOTERS {
             self.latest.pop_front();

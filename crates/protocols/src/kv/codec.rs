@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use netbelt_wire::{WireError, at_end, put_sized, take_bool, take_sized};
 
 use super::command::Versioned;
 use super::follow::{Changed, Update};
@@ -13,7 +14,6 @@ use super::record::{Item, Record};
 use super::request::{LeaseInfo, OpResult, Rejection, Reply, Request};
 use super::staging::{Part, Plan, Restore, Scope, Staged, Staging, Summary};
 use super::txn::{Compare, Delete, Get, Lifetime, MAX_OPERATIONS, Op, Order, Put, Relation, Span, Target, Txn};
-use netbelt_wire::{WireError, at_end, put_sized, take_bool, take_sized};
 
 /// Maximum nesting of lists. Each level of a valid transaction uses one of its operations, and a result adds a list of items.
 const MAX_DEPTH: usize = MAX_OPERATIONS + 2;
@@ -70,7 +70,9 @@ fn micros(duration: Duration) -> u64 {
 impl<T: Field> Field for Option<T> {
     fn put(&self, out: &mut BytesMut) {
         self.is_some().put(out);
-        self.iter().for_each(|value| value.put(out));
+        if let Some(value) = self {
+            value.put(out);
+        }
     }
 
     fn size(&self) -> usize {
@@ -100,7 +102,9 @@ impl<A: Field, B: Field> Field for (A, B) {
 impl<T: Field> Field for Vec<T> {
     fn put(&self, out: &mut BytesMut) {
         out.put_u32(u32::try_from(self.len()).expect("a list in memory has fewer than 2^32 items"));
-        self.iter().for_each(|value| value.put(out));
+        for value in self {
+            value.put(out);
+        }
     }
 
     fn size(&self) -> usize {

@@ -17,7 +17,8 @@ use super::state::State;
 impl State {
     /// Returns the commit that must run, if `restore` starts one.
     pub(super) fn stage(&mut self, restore: &Restore) -> Result<Option<Commit>, Rejection> {
-        let (clock, has_keys) = (self.store.leases.clock(), !self.store.is_empty());
+        let clock = self.store.leases.clock();
+        let has_keys = !self.store.is_empty();
         let check_scope = |scope| if scope == Scope::Empty && has_keys { Err(Rejection::NotEmpty) } else { Ok(()) };
         match *restore {
             Restore::Begin { id, .. } if self.store.staging.is_of(id) => {}
@@ -43,7 +44,9 @@ impl State {
         if update.changes.iter().filter_map(|change| change.lease).any(|id| !self.store.leases.contains(id)) {
             return Err(Rejection::NoLease);
         }
-        update.leases.iter().for_each(|lease| self.store.leases.revive(*lease));
+        for lease in &update.leases {
+            self.store.leases.revive(*lease);
+        }
         for changes in update.changes.chunk_by(|one, next| one.revision == next.revision) {
             let version = self.store.version() + 1;
             for Changed { key, value, writes, lease, .. } in changes {
@@ -197,7 +200,7 @@ impl Commit {
     /// The keep-alives of a lease must not succeed after the restore has taken its keys away.
     fn end_lease_if_unused(&self, state: &mut State, id: LeaseId) {
         let is_replaced = self.staged.plan.scope == Scope::All && !self.granted.contains(&id);
-        if is_replaced || self.displaced.contains(&id) && state.store.leases.keys_of(id).next().is_none() {
+        if is_replaced || (self.displaced.contains(&id) && state.store.leases.keys_of(id).next().is_none()) {
             state.store.leases.remove(id);
         }
     }

@@ -76,7 +76,9 @@ impl Deletions {
             })
             .collect();
         let mut joins_next = vec![false; self.ranges.len()];
-        gaps.select_nth_unstable(MAX_RANGES / 2).0.iter().for_each(|(.., place)| joins_next[*place] = true);
+        for (.., place) in gaps.select_nth_unstable(MAX_RANGES / 2).0.iter() {
+            joins_next[*place] = true;
+        }
         let mut open: Option<(Bytes, u64)> = None;
         let merge = |((last, (first, version)), joins_next): (Range, bool)| {
             open = Some(open.take().map_or((first, version), |(first, earlier)| (first, earlier.max(version))));
@@ -110,7 +112,9 @@ mod tests {
         #[test]
         fn merged_record_misses_no_deletion(keys in vec(key(), 4000)) {
             let mut deletions = Deletions::default();
-            (1..).zip(&keys).for_each(|(version, key)| deletions.add(key, version));
+            for (version, key) in (1..).zip(&keys) {
+                deletions.add(key, version);
+            }
             prop_assert!(deletions.ranges.len() <= MAX_RANGES);
             for (before, key) in (0..).zip(keys) {
                 let spans = [Span::prefix(key.slice(..key.len() / 2)), Span::prefix(key.clone()), Span::Key(key)];

@@ -4,6 +4,7 @@
 //! history is compacted at the latest version.
 
 use bytes::{Bytes, BytesMut};
+use netbelt_wire::defaults::CHUNK_BYTES;
 
 use super::codec::Field;
 use super::command::{EncodedRequest, Operation, SessionRequest};
@@ -13,7 +14,6 @@ use super::record::{Item, Record};
 use super::sessions::Sessions;
 use super::snapshot::put_header;
 use super::store::{Store, Switch};
-use netbelt_wire::defaults::CHUNK_BYTES;
 
 #[derive(Clone, Debug)]
 pub struct ExactSeed {
@@ -40,9 +40,11 @@ impl ExactSeed {
         items: impl Iterator<Item = Result<Item, E>>,
         mut take: impl FnMut(Bytes) -> Result<(), E>,
     ) -> Result<(), E> {
-        let (version, keys) = (self.version, self.keys as usize);
+        let version = self.version;
+        let keys = self.keys as usize;
         let store = self.into_store_without_keys();
-        let (extension, mut chunk) = (Extension::of(&store), BytesMut::new());
+        let extension = Extension::of(&store);
+        let mut chunk = BytesMut::new();
         let mut flush =
             |chunk: &mut BytesMut, least| if chunk.len() < least { Ok(()) } else { take(chunk.split().freeze()) };
         put_header(&mut chunk, (version, keys), &Sessions::default(), None, Some(&extension));
@@ -73,7 +75,9 @@ impl ExactSeed {
         for (key, record) in latest_changes.into_iter().flatten() {
             store.changes.push_step(version, &key, record, None, 0);
         }
-        leases.into_iter().for_each(|lease| store.leases.revive(lease));
+        for lease in leases {
+            store.leases.revive(lease);
+        }
         store
     }
 

@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
+use netbelt_wire::{WireError, mutant, put_sized};
 
 use super::changes::{Changes, Position, Step};
 use super::codec::Field;
@@ -19,9 +21,6 @@ use super::leases::{Lease, LeaseId, Leases, SavedLease, check_ttl};
 use super::record::Record;
 use super::staging::Staging;
 use super::store::{Store, Switch};
-use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
-use netbelt_wire::mutant;
-use netbelt_wire::{WireError, put_sized};
 
 pub(super) const EXTENSION_BYTES: usize = 8 * 7 + 1 + 4 + 64 + 16;
 /// Set in the number of leases if a list of alarms follows.
@@ -216,7 +215,7 @@ impl ExtensionReader {
     fn take_range(&mut self, from: &mut Bytes) -> Result<(), WireError> {
         let (last, (first, version)): Range = Field::take(from, 0)?;
         let range = (own_key(&last)?, (own_key(&first)?, version));
-        self.deletions.push(range).then_some(()).ok_or(WireError::Bad("range of deletions"))
+        self.deletions.push(range).ok_or(WireError::Bad("range of deletions"))
     }
 
     pub(super) fn take_item(&self, from: &mut Bytes) -> Result<(Bytes, Record), WireError> {
@@ -264,12 +263,16 @@ impl ExtensionReader {
             let slot = store.map.get_mut::<dyn Keyed>(&Probe::new(&key));
             match (slot, self.changes.get(position).and_then(Step::record)) {
                 (None, None) => _ = store.deleted.insert(Key::new(key), position),
-                (Some(slot), Some(record)) if slot.record == record => (slot.record, slot.step) = (record, position), // shares the value
+                (Some(slot), Some(record)) if slot.record == record => {
+                    slot.record = record;
+                    slot.step = position;
+                } // shares the value
                 _ => return Err(WireError::Bad("latest step of a key")),
             }
         }
         self.changes.skip_to(self.version);
-        (store.changes, store.history_limit) = (self.changes, Some(history_limit));
+        store.changes = self.changes;
+        store.history_limit = Some(history_limit);
         store.switch = Some(Switch { version: base, compacted, has_format_4: staging.is_some() });
         store.staging = staging.unwrap_or_default();
         store.deletions = self.deletions;

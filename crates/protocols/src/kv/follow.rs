@@ -4,10 +4,10 @@
 //! each revision.
 
 use bytes::Bytes;
+use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 use super::leases::{LeaseId, SavedLease, check_ttl};
 use super::txn::{Lifetime, Put};
-use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 /// Maximum number of leases and changes in an update, which is applied at once.
 pub const MAX_UPDATES: usize = 1000;

@@ -83,7 +83,9 @@ impl Forgotten {
 
 fn seal(generation: impl IntoIterator<Item = u64>) -> Bytes {
     let mut bytes = BytesMut::with_capacity(FORGOTTEN_GENERATION * size_of::<u64>());
-    generation.into_iter().for_each(|fingerprint| bytes.put_u64(fingerprint));
+    for fingerprint in generation {
+        bytes.put_u64(fingerprint);
+    }
     bytes.freeze()
 }
 
@@ -95,7 +97,7 @@ fn contains(generation: &Bytes, fingerprint: u64) -> bool {
 /// Parses the version in a name of the form `NAME;since=VERSION`.
 fn parse_since(name: &[u8]) -> Option<u64> {
     let (_, version) = std::str::from_utf8(name).ok()?.rsplit_once(SINCE)?;
-    version.parse().ok().filter(|_| version.bytes().all(|byte| byte.is_ascii_digit()))
+    if version.bytes().all(|byte| byte.is_ascii_digit()) { version.parse().ok() } else { None }
 }
 
 fn fingerprint(name: &[u8]) -> u64 {

@@ -3,11 +3,11 @@
 //! An [`Outcome`] has its own encoding. Every other reply is sent as the value of a failed condition with the version 0, which no key has.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use netbelt_wire::{Wire, WireError, at_end, put_sized, take_bool, take_sized};
 
 use super::codec::{Field, decode};
 use super::command::{Outcome, Versioned};
 use super::request::Reply;
-use netbelt_wire::{Wire, WireError, at_end, put_sized, take_bool, take_sized};
 
 impl Reply {
     /// Returns the outcome that has the same bytes.

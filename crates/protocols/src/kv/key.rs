@@ -142,9 +142,11 @@ mod tests {
     proptest! {
         #[test]
         fn keys_sort_in_byte_order(a in bytes(), b in bytes()) {
-            let (x, y) = (Key::new(a.clone().into()), Key::new(b.clone().into()));
+            let x = Key::new(a.clone().into());
+            let y = Key::new(b.clone().into());
             prop_assert_eq!(x.cmp(&y), a.cmp(&b));
-            let (x, y): (&dyn Keyed, &dyn Keyed) = (&Probe::new(&a), &y);
+            let x: &dyn Keyed = &Probe::new(&a);
+            let y: &dyn Keyed = &y;
             prop_assert_eq!(x.cmp(y), a.cmp(&b));
         }
     }

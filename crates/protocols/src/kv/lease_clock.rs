@@ -3,6 +3,9 @@
 use std::mem::replace;
 use std::time::Duration;
 
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
+
 use super::bugs;
 use super::command::EncodedRequest;
 use super::entry::Entry;
@@ -10,8 +13,6 @@ use super::leases::{MAX_TICK, MIN_TICK_INTERVAL, TICK_INTERVAL};
 use super::retention::Retention;
 use super::state::State;
 use crate::replicated::{Agenda, Standing};
-use netbelt_wire::mutant;
-use netbelt_wire::time::Time;
 
 /// This node's part in the clock. It is not replicated.
 #[derive(Debug, Default)]
@@ -32,7 +33,8 @@ impl LeaseClock {
     pub(super) fn agenda(&mut self, state: &State, standing: &Standing<'_>) -> Agenda<EncodedRequest> {
         let Standing { now, leads, limits, .. } = *standing;
         let store = state.store();
-        let (was_leading, mut agenda) = (replace(&mut self.was_leading, leads), Agenda::NOTHING);
+        let was_leading = replace(&mut self.was_leading, leads);
+        let mut agenda = Agenda::NOTHING;
         if replace(&mut self.clock, store.leases().clock()) != self.clock {
             self.is_tick_in_flight = false;
             // The append that deposes a leader can commit a tick of its successor.
@@ -44,7 +46,8 @@ impl LeaseClock {
         let current = self.proposed_limit.or(store.history_limit());
         let limit = self.retention.limit(now, store, current.unwrap_or(0), limits);
         if !leads {
-            (self.is_tick_in_flight, self.proposed_limit) = (false, None);
+            self.is_tick_in_flight = false;
+            self.proposed_limit = None;
             if mutant!("lease_tick_forwarded") && was_leading {
                 return bugs::tick_for_successor(&mut self.was_leading, standing.raft);
             }
@@ -59,7 +62,9 @@ impl LeaseClock {
         }
         let until_expiry = store.staging.open().map(|staged| staged.end.saturating_sub(self.clock));
         // The clock stands still while a large entry delays the responses to keep-alives.
-        if let Some(until_end) = store.leases().until_first_end().or(until_expiry).filter(|_| !state.is_busy()) {
+        if let Some(until_end) = store.leases().until_first_end().or(until_expiry)
+            && !state.is_busy()
+        {
             self.tick_if_due(until_end, standing, &mut agenda);
         }
         agenda
@@ -68,7 +73,8 @@ impl LeaseClock {
     fn tick_if_due(&mut self, until_end: Duration, standing: &Standing<'_>, agenda: &mut Agenda<EncodedRequest>) {
         let pause =
             if self.is_tick_in_flight { TICK_INTERVAL } else { until_end.clamp(MIN_TICK_INTERVAL, TICK_INTERVAL) };
-        let (now, due) = (standing.now, self.ticked_at + pause);
+        let now = standing.now;
+        let due = self.ticked_at + pause;
         agenda.next_at = Some(if now < due { due } else { now + TICK_INTERVAL });
         // The clock stands still while keep-alives are rejected.
         if now >= due && standing.accepts_writes() {

@@ -1,13 +1,13 @@
 //! Encodes the requests of a restore, and validates its parts.
 
 use bytes::{Bytes, BytesMut};
+use netbelt_wire::WireError;
+use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 use super::codec::{Field, decode};
 use super::leases::check_ttl;
 use super::record::Item;
 use super::staging::{Part, Parts, Plan, Restore, Staged, Staging, memory_of_key, memory_of_leases};
-use netbelt_wire::WireError;
-use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 impl Restore {
     /// Returns the body for `POST /restore`.
@@ -88,6 +88,6 @@ impl Staging {
     pub(super) fn take_chunk(&mut self, from: &mut Bytes) -> Result<(), WireError> {
         let (number, bytes) = Field::take(from, 0)?;
         let Self::Open(Staged { plan, parts, .. }) = self else { return Err(WireError::Bad("restore")) };
-        parts.insert(plan, number, &bytes).then_some(()).ok_or(WireError::Bad("part of a restore"))
+        parts.insert(plan, number, &bytes).ok_or(WireError::Bad("part of a restore"))
     }
 }

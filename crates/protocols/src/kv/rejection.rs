@@ -1,8 +1,7 @@
 //! The reasons for which the store rejects a request, and the limits behind them.
 
-use thiserror::Error;
-
 use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
+use thiserror::Error;
 
 /// Maximum size of an encoded request.
 pub const MAX_REQUEST_BYTES: usize = 3 << 19;

@@ -86,7 +86,8 @@ impl<'a> Replay<'a> {
 
     fn put(&mut self, put: &Put) -> Option<OpResult> {
         let step = self.next_step_if(|step| step.key() == put.key)?;
-        let (version, mut found) = (self.version(), self.items());
+        let version = self.version();
+        let mut found = self.items();
         put.previous.then(|| step.previous()).flatten().inspect(|record| found.push(&put.key, record));
         Some(OpResult::Put { version, lease: step.record()?.lease, items: found.items, more: found.more })
     }
@@ -104,7 +105,9 @@ impl<'a> Replay<'a> {
                 Some(_) | None => high = middle,
             }
         }
-        let (version, Past { store, position }, mut found) = (self.version(), self.now, self.items());
+        let version = self.version();
+        let Past { store, position } = self.now;
+        let mut found = self.items();
         for step in (first..position).take_while(|_| delete.previous).filter_map(|at| store.changes.get(at)) {
             step.previous().inspect(|record| found.push(&Bytes::copy_from_slice(step.key()), record));
             if found.more {
@@ -120,10 +123,13 @@ impl<'a> Replay<'a> {
             Some(version) => Past::at_version(self.now.store, version),
             None => self.now,
         };
-        let (version, own) = (self.version(), Room { items: get.limit, bytes: get.max_bytes });
-        let (mut found, mut count) = (Items { own, keys_only: get.keys_only, ..self.items() }, 0);
+        let version = self.version();
+        let own = Room { items: get.limit, bytes: get.max_bytes };
+        let mut found = Items { own, keys_only: get.keys_only, ..self.items() };
+        let mut count = 0;
         let is_within = |(lowest, highest): (u64, u64), version| (lowest..=highest).contains(&version);
-        let (is_by_key, mut unsorted) = (get.order == Order::Key || get.limit == 0, Vec::new());
+        let is_by_key = get.order == Order::Key || get.limit == 0;
+        let mut unsorted = Vec::new();
         past.visit(&get.span, is_by_key && get.descending, |key, record| {
             count += u64::from(get.count);
             if !found.more && is_within(get.versions, record.current.version) && is_within(get.created, record.created)
@@ -134,7 +140,9 @@ impl<'a> Replay<'a> {
         });
         unsorted
             .sort_by(|(_, a), (_, b)| if get.descending { compare(get.order, b, a) } else { compare(get.order, a, b) });
-        unsorted.into_iter().for_each(|(key, record)| found.push(key, &record));
+        for (key, record) in unsorted {
+            found.push(key, &record);
+        }
         Some(OpResult::Get { version, count, items: found.items, more: found.more })
     }
 

@@ -3,9 +3,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use netbelt_wire::time::Time;
+
 use super::store::Store;
 use crate::memory::{HistoryRoom, Limits};
-use netbelt_wire::time::Time;
 
 /// Number of samples in a window.
 const SAMPLES: u32 = 32;
@@ -121,11 +122,13 @@ mod tests {
 
     #[test]
     fn changes_count_for_one_window_and_loaded_ones_from_the_start() {
-        let (mut retention, mut store) = (Retention::default(), Store::default());
+        let mut retention = Retention::default();
+        let mut store = Store::default();
         store.switch();
         let room = HistoryRoom { most: 40_000, total: u64::MAX, ..ROOM };
         let limits = Limits { history: 10_000, history_room: Some(room), ..Limits::default() };
-        let (mut limit, mut steps) = (30_000, Vec::new());
+        let mut limit = 30_000;
+        let mut steps = Vec::new();
         for second in 0..2000 {
             if [0, 100, 1000].contains(&second) {
                 store.put(store.version() + 1, format!("{second}").as_bytes(), Bytes::from(vec![0; 16_000]), None);

@@ -4,11 +4,12 @@
 use std::collections::BinaryHeap;
 use std::ops::RangeInclusive;
 
+use netbelt_wire::mutant;
+
 use super::changes::{Position, Step};
 use super::past::latest_steps;
 use super::store::Store;
 use super::txn::Span;
-use netbelt_wire::mutant;
 
 /// Following a link misses the cache, so it takes about as long as scanning this many steps. A key takes as long as one.
 const LINK_WORK: usize = 4;

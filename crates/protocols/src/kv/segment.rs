@@ -152,7 +152,9 @@ fn put_numbers<const N: usize>(out: &mut Vec<u8>, numbers: [u64; N]) {
 
 /// Returns zeros after the end of `from`.
 fn take_numbers<const N: usize>(from: &mut &[u8]) -> [u64; N] {
-    let (mut numbers, mut index, mut shift) = ([0; N], 0, 0);
+    let mut numbers = [0; N];
+    let mut index = 0;
+    let mut shift = 0;
     while index < N
         && let [byte, rest @ ..] = *from
     {

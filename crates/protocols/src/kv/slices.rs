@@ -6,13 +6,13 @@ use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
+use netbelt_wire::mutant;
 
 use super::job::Task;
 use super::leases::{LeaseId, MAX_ENDS_PER_TICK};
 use super::past::Past;
 use super::state::State;
 use super::txn::Span;
-use netbelt_wire::mutant;
 
 impl State {
     /// Runs tasks until none is left, or `budget` is used up.

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
+use netbelt_wire::versions::MAX_SKIP;
 
 use super::follow::Update;
 use super::leases::{ATTACHMENT_MEMORY, LEASE_MEMORY, SavedLease};
 use super::record::{Item, KEY_MEMORY, Record};
 use super::rejection::Rejection;
-use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
-use netbelt_wire::versions::MAX_SKIP;
 
 /// How long a restore waits for its next request. A client retries for a minute.
 const EXPIRY: Duration = Duration::from_secs(180);
@@ -161,7 +161,7 @@ impl Staging {
         }
         let Self::Open(Staged { plan, end, parts, .. }) = self else { return Ok(()) };
         if !parts.chunks.contains_key(&number) {
-            parts.insert(plan, number, bytes).then_some(()).ok_or(Rejection::BadRestore)?;
+            parts.insert(plan, number, bytes).ok_or(Rejection::BadRestore)?;
             parts.count += 1;
         }
         *end = clock + EXPIRY;

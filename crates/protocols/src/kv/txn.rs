@@ -7,11 +7,11 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 use super::leases::{LeaseId, check_ttl};
 pub use super::rejection::MAX_OPERATIONS;
 use super::rejection::Rejection;
-use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Txn {

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::{Effect, Effects, Input, Observation, Protocol};
 use netbelt_wire::time::Time;
+
+use super::{Effect, Effects, Input, Observation, Protocol};
 
 /// A state machine under test and its clock.
 pub(crate) struct Bench<P: Protocol> {

@@ -3,17 +3,19 @@
 //! A leader knows from their responses what its followers need. The other nodes keep entries too, because they may lead when the member
 //! returns. They learn of its absence from their own link to it, so the leader sends nothing for this.
 
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
+
 use super::progress::Progress;
 use super::state::{Presence, Raft};
 use super::types::Index;
 use crate::protocol::Effects;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 impl Raft {
     /// Notes that `peer` runs. Round trips recur in each heartbeat interval, so an idle node also frees its log here.
     pub(super) fn on_round_trip(&mut self, now: Time, peer: NodeId, out: &mut Effects<Self>) {
-        let (timeout, missed) = (*self.config.election_timeout.end(), Presence::Missed(self.last_applied));
+        let timeout = *self.config.election_timeout.end();
+        let missed = Presence::Missed(self.last_applied);
         let presence = |member: NodeId| match self.presence.get(&member) {
             _ if member == peer => Presence::Seen(now),
             Some(Presence::Seen(at)) if now.since(*at) > timeout => missed,

@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use thiserror::Error;
-
-use super::seat::Seat;
 use netbelt_wire::mutant;
 use netbelt_wire::node_id::NodeId;
 use netbelt_wire::quorum::{majority, reached_by_majority};
+use thiserror::Error;
+
+use super::seat::Seat;
 
 /// The members of a cluster. A node uses a configuration as soon as it is in the log, even before it is committed (thesis §4.1).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

@@ -5,10 +5,11 @@
 
 use std::collections::VecDeque;
 
+use netbelt_wire::mutant;
+
 use super::configuration::Configuration;
 use super::types::{Entry, Index, Payload, Position, Term};
 use crate::memory;
-use netbelt_wire::mutant;
 
 /// Memory of an entry beyond its size: its slot in the queue, and the allocation of its command.
 pub(crate) const ENTRY_MEMORY: usize = 128;
@@ -177,9 +178,10 @@ impl Log {
 
 #[cfg(test)]
 mod tests {
+    use netbelt_wire::node_id::NodeId;
+
     use super::super::Member;
     use super::*;
-    use netbelt_wire::node_id::NodeId;
 
     fn entry(term: u64, index: u64, payload: Payload) -> Entry {
         Entry { position: Position { term: Term(term), index: Index(index) }, payload }

@@ -1,5 +1,9 @@
 //! Membership changes, one member at a time (thesis §4).
 
+use netbelt_wire::mutant;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
+
 use super::configuration::{Change, Configuration, Refusal};
 use super::message::{Body, Event, Ticket};
 use super::progress::{CatchingUp, Flow, Progress};
@@ -8,9 +12,6 @@ use super::role::Role;
 use super::state::Raft;
 use super::types::{Entry, Payload, Position};
 use crate::protocol::Effects;
-use netbelt_wire::mutant;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 impl Raft {
     /// Returns the latest configuration in the log, whether or not it is committed.

@@ -1,10 +1,10 @@
 //! The messages between Raft nodes (Raft, Figure 2), and the commands, events and timers of a node.
 
 use bytes::Bytes;
+use netbelt_wire::node_id::NodeId;
 
 use super::configuration::{Change, Configuration, Refusal};
 use super::types::{Entry, Index, Position, Term};
-use netbelt_wire::node_id::NodeId;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Message {

@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 
-use super::message::{InstallSnapshot, Round};
-use super::types::{Index, Position};
 use netbelt_wire::mutant;
 use netbelt_wire::time::Time;
+
+use super::message::{InstallSnapshot, Round};
+use super::types::{Index, Position};
 
 /// This takes 0.1 s at 5 Mbit/s.
 const BACKLOG_BYTES: usize = 64 << 10;
@@ -123,7 +124,9 @@ impl Progress {
 
     /// Records that the follower responded to an append or a snapshot chunk.
     pub const fn note_answer(&mut self, now: Time) {
-        (self.heard, self.answered, self.reachable) = (now, now, true);
+        self.heard = now;
+        self.answered = now;
+        self.reachable = true;
     }
 
     /// Returns the size of the oldest message that the follower has not acknowledged. The size of a probe is not recorded.

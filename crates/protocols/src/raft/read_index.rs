@@ -4,15 +4,16 @@
 //! majority has acknowledged the round, a read of the state at that index is linearizable. One round serves all pending reads. A follower
 //! requests the read index from the leader, and serves the read itself once it has applied the log up to that index.
 
+use netbelt_wire::mutant;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
+
 use super::message::{Body, Event, Message, Round, Ticket};
 use super::reads::{ReadIndexRequest, Reader};
 use super::role::{Follower, Role};
 use super::state::Raft;
 use super::types::Index;
 use crate::protocol::Effects;
-use netbelt_wire::mutant;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 impl Raft {
     /// Queues a read until the leader has confirmed its leadership. Drops the read if no leader is known.

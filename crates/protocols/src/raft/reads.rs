@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 
-use super::message::{Round, Ticket};
-use super::types::Index;
 use netbelt_wire::node_id::NodeId;
 use netbelt_wire::time::Time;
+
+use super::message::{Round, Ticket};
+use super::types::Index;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct LeaderReads {

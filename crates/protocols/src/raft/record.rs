@@ -6,13 +6,13 @@
 //! without an end record. Recovery ignores such a snapshot.
 
 use bytes::Bytes;
+use netbelt_wire::mutant;
+use netbelt_wire::node_id::NodeId;
 use thiserror::Error;
 
 use super::configuration::Configuration;
 use super::log::Log;
 use super::types::{Entry, Index, Position, Term};
-use netbelt_wire::mutant;
-use netbelt_wire::node_id::NodeId;
 
 /// One change of the persistent state. Recovery replays the records, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -132,7 +132,8 @@ impl Recovery {
             }
             // No log grows that long, and later indices would wrap around.
             Record::SnapshotBegin(checkpoint) if checkpoint.last.index.0 > u64::MAX / 2 => {
-                (self.state, self.snapshot_state) = (None, None);
+                self.state = None;
+                self.snapshot_state = None;
             }
             Record::SnapshotBegin(Checkpoint { hard_state, last, configuration }) => {
                 let hard_state = if mutant!("snapshot_forgets_vote") { HardState::default() } else { hard_state };
@@ -178,7 +179,9 @@ impl Stored {
             return false;
         }
         self.log.truncate_from(first);
-        entries.iter().for_each(|entry| self.log.push(entry.clone()));
+        for entry in entries {
+            self.log.push(entry.clone());
+        }
         true
     }
 }

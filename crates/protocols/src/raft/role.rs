@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 use super::message::{InstallSnapshot, Round, Ticket};
 use super::progress::Progress;
 use super::reads::{FollowerReads, LeaderReads};
 use super::types::Index;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Role {

@@ -4,9 +4,10 @@ use std::hash::{Hash, Hasher};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use netbelt_wire::mutant;
+
 use super::types::Term;
 use crate::progress::Disk;
-use netbelt_wire::mutant;
 
 /// The election timeout stops growing after this number of consecutive failed elections.
 const MAX_FAILED_ELECTIONS: u32 = 4;
@@ -34,7 +35,8 @@ impl AdaptiveTimeouts {
     }
 
     pub(super) const fn on_leader_known(&mut self) {
-        (self.failed_elections, self.gave_way_in) = (0, None);
+        self.failed_elections = 0;
+        self.gave_way_in = None;
     }
 
     /// Returns true for the first call in `term` since the node last knew a leader.

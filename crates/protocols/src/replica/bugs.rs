@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
+
 use super::node::Replica;
 use super::types::{Entry, Offset, Payload};
 use crate::kv::command::{Operation, SessionRequest};
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 /// `replica_deletes_not_sent`: replaces each delete with an entry that changes nothing.
 pub(super) fn without_deletes(mut entries: Vec<Entry>) -> Vec<Entry> {

@@ -7,6 +7,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use netbelt_wire::mutant;
+use netbelt_wire::quorum::majority;
 use rand_chacha::rand_core::Rng;
 use serde::{Deserialize, Serialize};
 
@@ -14,8 +16,6 @@ use super::node::Replica;
 use super::record::{Promise, Record};
 use super::types::{Entry, Epoch, Payload, Position, Term};
 use crate::protocol::Effects;
-use netbelt_wire::mutant;
-use netbelt_wire::quorum::majority;
 
 /// The cluster in which a data directory was last used, and the directory's standing in it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -73,7 +73,7 @@ pub fn judge(me: &str, pasts: &BTreeMap<String, Past>, accepts_loss: bool) -> Re
     let newest = pasts.iter().max_by_key(|(name, past)| (past.last_write, Reverse(*name)));
     let is_newest = newest.is_some_and(|(name, _)| name == me) && !mutant!("replica_change_ranks_by_last_entry");
     let highest = pasts.values().map(|past| Term(past.term)).max();
-    Ok(highest.filter(|_| is_newest && !own.has_voted).map(Term::next))
+    Ok(if is_newest && !own.has_voted { highest.map(Term::next) } else { None })
 }
 
 impl Replica {

@@ -1,6 +1,10 @@
 //! The follower's side of replication: accepts appends, and rolls back entries that the leader lacks. The *fork* is the last entry that the
 //! logs of the follower and the leader have in common.
 
+use netbelt_wire::mutant;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
+
 use super::message::{Append, Body, Event, Rejected, RejectedWrite};
 use super::node::Replica;
 use super::record::Record;
@@ -8,9 +12,6 @@ use super::role::{Leadership, Objection, Role};
 use super::types::{Entry, Epoch, Offset, Payload, Position, Rule};
 use crate::kv::command::SessionRequest;
 use crate::protocol::Effects;
-use netbelt_wire::mutant;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 impl Replica {
     pub(super) fn on_append(&mut self, now: Time, from: NodeId, append: Append, out: &mut Effects<Self>) {
@@ -18,7 +19,8 @@ impl Replica {
             return;
         }
         let Append { epoch, sent: _, prev, entries, commit, last, bytes } = append;
-        (self.lag.last, self.lag.bytes) = (last, bytes);
+        self.lag.last = last;
+        self.lag.bytes = bytes;
         let Role::Follower(follower) = &self.role else { return };
         if follower.diverged.is_some() {
             return; // this node must first finish a rollback, and is still saving the discarded writes to a file
@@ -27,7 +29,8 @@ impl Replica {
             return self.send_histories(from, epoch, out);
         }
         let known = entries.iter().take_while(|entry| self.log.had(entry.position)).count();
-        let (new, before) = (&entries[known..], self.total_memory());
+        let new = &entries[known..];
+        let before = self.total_memory();
         let matched = entries.last().map_or(prev, |entry| entry.position);
         if let Some(first) = new.first() {
             let fork = first.position.offset.prev();
@@ -109,7 +112,8 @@ impl Replica {
     /// Returns true if the rollback must wait for the leader's response. The wait lasts at most one election timeout.
     /// With `Rule::Vote`, this function sends no warning and returns false.
     fn object_to_rollback(&mut self, out: &mut Effects<Self>) -> bool {
-        let (timeout, position) = (self.config.timeout(), self.election_position());
+        let timeout = self.config.timeout();
+        let position = self.election_position();
         let Role::Follower(follower) = &mut self.role else { return false };
         let Some(Leadership { leader, last_contact, .. }) = follower.leader else { return false };
         let objection = *follower.objection.get_or_insert(Objection { since: last_contact, is_overruled: false });

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 use sha2::{Digest, Sha256};
 
 use super::message::{Answer, Body, Event, Reason, RequestError, RequestId, Timer};
@@ -11,8 +13,6 @@ use super::parts::{RunningHash, Work};
 use super::role::Role;
 use super::types::{Offset, Payload, Position, StateHash};
 use crate::protocol::Effects;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 /// Delay between hashing two chunks of the state. A chunk takes a few hundred microseconds, so hashing uses at most 10 % of the time.
 const REPLICA_HASH_PAUSE: Duration = Duration::from_millis(5);
@@ -38,7 +38,8 @@ impl Replica {
         let Some(RunningHash { at, view, hasher }) = self.hashing.running.take() else { return };
         self.state.close_view(view);
         let hash = StateHash(hasher.finalize().into());
-        (self.hashing.own, self.hashing.finished_at) = (Some((at, hash)), Some(now));
+        self.hashing.own = Some((at, hash));
+        self.hashing.finished_at = Some(now);
         if matches!(self.role, Role::Leader(_)) {
             self.hashing.waiting_since = Some(now);
             return self.settle_hash(now, out);

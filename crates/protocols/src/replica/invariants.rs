@@ -1,13 +1,15 @@
 //! Checks of the invariants that must hold at all times.
 
+use netbelt_wire::mutant;
+
 use super::node::Replica;
 use super::role::Role;
 use super::types::Rule;
-use netbelt_wire::mutant;
 
 /// Panics if the state of the node is inconsistent.
 pub fn check_local(node: &Replica) {
-    let (base, last) = (node.log.base().at.offset, node.log.last().offset);
+    let base = node.log.base().at.offset;
+    let last = node.log.last().offset;
     assert!(base <= node.applied, "the state ends before the log begins: {:?} < {base:?}", node.applied);
     let ahead = node.applied <= node.commit || mutant!("replica_reads_unreplicated");
     assert!(ahead, "entry {:?} was applied, but only entries up to {:?} are committed", node.applied, node.commit);

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 use thiserror::Error;
 
 use super::types::{Entry, Epoch, Offset, Position, StateHash, Term};
 use crate::kv::command::{EncodedRequest, Operation, Outcome};
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Message {

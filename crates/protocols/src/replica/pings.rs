@@ -1,14 +1,15 @@
 //! Keeps a node with [one-way links](crate::one_way) from leading. With `Rule::Vote`, pre-votes and the leader's majority check do that.
 
+use netbelt_wire::mutant;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
+
 use super::message::{Body, Message};
 use super::node::Replica;
 use super::role::Role;
 use super::types::{Offset, Position, Rule, Term};
 use crate::one_way::{Ping, Pinging, is_overdue};
 use crate::protocol::Effects;
-use netbelt_wire::mutant;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 impl Pinging for Replica {
     fn message_of(ping: Ping) -> Message {
@@ -26,7 +27,8 @@ impl Pinging for Replica {
     }
 
     fn own_ping(&self, now: Time) -> Ping {
-        let (is_leader, overdue) = (matches!(self.role, Role::Leader(_)), self.overdue_peers(now));
+        let is_leader = matches!(self.role, Role::Leader(_));
+        let overdue = self.overdue_peers(now);
         Ping {
             tenure: is_leader.then(|| self.one_way.tenure(now)),
             leads_majority: is_leader && self.is_majority(self.own_side()),

@@ -8,6 +8,9 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_wire::mutant;
+use netbelt_wire::quorum::majority;
+use netbelt_wire::time::Time;
 
 use super::message::{Answer, Event, Reason, RequestError, RequestId, Timer};
 use super::node::Replica;
@@ -17,9 +20,6 @@ use super::types::{Offset, Payload, Replication, Rule};
 use crate::kv::entry::Entry;
 use crate::kv::state::State;
 use crate::protocol::Effects;
-use netbelt_wire::mutant;
-use netbelt_wire::quorum::majority;
-use netbelt_wire::time::Time;
 
 /// How long a follower's read waits for the commit of entries that have arrived. Their writers may have been answered already.
 const COMMIT_WAIT: Duration = Duration::from_millis(50);
@@ -41,7 +41,8 @@ impl Replica {
         let mut read = Read { key, after, received: Offset(0), arrived: now };
         let is_commit_delayed = self.config.replication != Replication::Async && self.term_if_leader().is_none();
         if after.is_none() && is_commit_delayed && self.has_live_leader(now) {
-            (read.received, deadline) = (self.log.last().offset, deadline.min(now + COMMIT_WAIT));
+            read.received = self.log.last().offset;
+            deadline = deadline.min(now + COMMIT_WAIT);
         }
         if let Some(answer) = self.answer_to(&read, now) {
             return out.emit(Event::Answered { id, answer });
@@ -152,10 +153,12 @@ impl Replica {
             return Err(RequestError::NoData);
         }
         let mut state = Cow::Borrowed(&self.state);
-        for entry in self.log.after(self.applied).filter(|_| self.leader().is_none()) {
-            if let Payload::Write(request) = &entry.payload {
-                let entry = Entry::decode(request.clone()).expect("requests are checked when they come");
-                state.to_mut().apply_entry(entry, true);
+        if self.leader().is_none() {
+            for entry in self.log.after(self.applied) {
+                if let Payload::Write(request) = &entry.payload {
+                    let entry = Entry::decode(request.clone()).expect("requests are checked when they come");
+                    state.to_mut().apply_entry(entry, true);
+                }
             }
         }
         Ok(state)

@@ -5,6 +5,7 @@
 //! snapshot become obsolete. A snapshot without an end record is ignored.
 
 use bytes::Bytes;
+use netbelt_wire::node_id::NodeId;
 use thiserror::Error;
 
 use super::log::Log;
@@ -13,7 +14,6 @@ use super::types::{Entry, Offset, Term};
 use crate::kv::restore::Restorer;
 use crate::kv::snapshot::SnapshotError;
 use crate::kv::state::State;
-use netbelt_wire::node_id::NodeId;
 
 /// One change of the durable state. Recovery replays the records, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -163,7 +163,8 @@ impl Recovery {
         let state = error.map_or_else(|| restorer.finish(), Err);
         if let Ok(state) = state {
             self.committed = self.committed.max(log.base().at.offset);
-            (self.log, self.state) = (Some(log), state);
+            self.log = Some(log);
+            self.state = state;
         }
     }
 

@@ -8,14 +8,15 @@
 //!
 //! Both hold only while some node has each acknowledged write. [`Replica::can_do_without`] tells the application when that is certain.
 
+use netbelt_wire::mutant;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
+
 use super::node::Replica;
 use super::record::Promise;
 use super::role::Role;
 use super::types::{Offset, Position, Rule, Term};
 use crate::protocol::Effects;
-use netbelt_wire::mutant;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 impl Replica {
     /// Makes a node rejoin that has no stored vote. Only the founders of a cluster may skip this.
@@ -63,7 +64,7 @@ impl Replica {
     fn target(&self) -> Option<(Term, Offset)> {
         let mut reports = self.peers.values().map(|peer| peer.first_report);
         let newest = reports.try_fold(Position::ORIGIN.reach(), |newest, last| Some(newest.max(last?.reach())));
-        newest.filter(|_| self.unnamed == 0)
+        if self.unnamed == 0 { newest } else { None }
     }
 
     /// Returns true if this node may vote for a log that ends at `last`.
@@ -80,7 +81,7 @@ impl Replica {
 
     pub(super) fn continue_rejoin(&mut self, out: &mut Effects<Self>) {
         let Some(target) = self.is_rejoining.then(|| self.target()).flatten() else { return };
-        if self.log.last().reach() >= target && !self.differs() || mutant!("replica_rejoins_without_the_log") {
+        if (self.log.last().reach() >= target && !self.differs()) || mutant!("replica_rejoins_without_the_log") {
             self.is_rejoining = false;
             self.record_vote(Promise { term: self.highest_term, to: Some(self.config.id) }, out);
         } else if self.vote.term < self.highest_term && self.vote.term == Term(0) {

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use netbelt_wire::mutant;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
+
 use super::message::{Append, Body, Timer};
 use super::node::Replica;
 use super::record::Record;
 use super::role::{Flow, Progress, Role};
 use super::types::{Entry, Epoch, Offset, Payload, Position, Term};
 use crate::protocol::Effects;
-use netbelt_wire::mutant;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 /// On a measured link, a probe carries no entries that are larger, because they might have to be sent again.
 const MAX_PROBE_BYTES: usize = 16 << 10;
@@ -65,7 +66,9 @@ impl Replica {
             self.log.push(Entry { position: Position { epoch: leader.epoch, offset }, payload });
         }
         let last = self.log.last().offset;
-        leader.followers.values_mut().for_each(|progress| progress.on_appended(last, now));
+        for progress in leader.followers.values_mut() {
+            progress.on_appended(last, now);
+        }
         for peer in self.peers.keys().copied().collect::<Vec<_>>() {
             self.send_entries(now, peer, out);
         }
@@ -83,7 +86,9 @@ impl Replica {
         if !self.peers.get(&to).is_some_and(|peer| peer.is_alive) {
             return;
         }
-        let (commit, last, bytes) = (self.commit, self.log.last().offset, self.log.bytes());
+        let commit = self.commit;
+        let last = self.log.last().offset;
+        let bytes = self.log.bytes();
         let is_measured = self.is_measured(to);
         let Role::Leader(leader) = &mut self.role else { return };
         let epoch = leader.epoch;
@@ -285,7 +290,8 @@ impl Replica {
 
     /// Resends the appends and chunks whose responses have timed out. On a measured link, a probe first shows whether they are lost.
     pub(super) fn resend(&mut self, now: Time, out: &mut Effects<Self>) {
-        let (resend, longest) = (self.config.resend, self.config.timeout() / 2);
+        let resend = self.config.resend;
+        let longest = self.config.timeout() / 2;
         let Role::Leader(leader) = &mut self.role else { return };
         leader.is_resend_timer_set = false;
         let mut late = Vec::new();

@@ -1,14 +1,15 @@
 //! With `Rule::Vote`, a leader that [starves](crate::progress) its followers hands over to one of them.
 
+use netbelt_wire::defaults::DISK_STALL_TIMEOUT;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::quorum::majority;
+use netbelt_wire::time::Time;
+
 use super::message::{Body, Message, Reason};
 use super::node::Replica;
 use super::role::{Follower, Role, Transfer};
 use super::types::{Offset, Rule};
 use crate::protocol::{Effects, Report};
-use netbelt_wire::defaults::DISK_STALL_TIMEOUT;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::quorum::majority;
-use netbelt_wire::time::Time;
 
 impl Replica {
     pub(super) fn own_report(&self, now: Time) -> Option<Report> {

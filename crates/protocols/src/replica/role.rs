@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
+
 use super::message::{Base, Chunk, Reason, RequestId, RoleName};
 use super::types::{Epoch, Offset, Position};
 use crate::kv::command::EncodedRequest;
 use crate::kv::restore::Restorer;
 use crate::kv::state::State;
 use crate::kv::view::ViewId;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 #[derive(Clone, Debug)]
 pub(super) enum Role {
@@ -212,7 +213,8 @@ impl Install {
     }
 
     fn read_next(&self, state: &mut State) -> Chunk {
-        let (data, newest) = (state.next_chunk(self.view), self.newest());
+        let data = state.next_chunk(self.view);
+        let newest = self.newest();
         Chunk { number: newest.number + 1, done: data.is_none(), data: data.unwrap_or_default(), ..newest.clone() }
     }
 }

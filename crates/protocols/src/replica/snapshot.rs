@@ -1,5 +1,7 @@
 //! Writes snapshots of this node's state to disk, and compacts the in-memory log.
 
+use netbelt_wire::defaults::SNAPSHOT_PAUSE;
+
 use super::log::split_by_size;
 use super::message::{Answer, RequestError, Timer};
 use super::node::Replica;
@@ -9,7 +11,6 @@ use super::role::Role;
 use super::types::Offset;
 use crate::memory::Written;
 use crate::protocol::Effects;
-use netbelt_wire::defaults::SNAPSHOT_PAUSE;
 
 /// Maximum number of log entries to compact in one step. Freeing more memory at once would delay writes for too long.
 const MAX_TRIM_ENTRIES: u64 = 2000;
@@ -136,7 +137,8 @@ impl Replica {
         if excess <= backlog / TRIM_SLACK_DIVISOR || self.log.base().at.offset >= limit {
             return;
         }
-        let (mut through, mut freed) = (self.log.base().at.offset, 0);
+        let mut through = self.log.base().at.offset;
+        let mut freed = 0;
         let limit = limit.min(Offset(through.0 + MAX_TRIM_ENTRIES));
         while freed < excess
             && through < limit

@@ -1,6 +1,8 @@
 //! Applies committed log entries to the key-value state.
 
 use bytes::Bytes;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
 
 use super::message::{Answer, RequestId};
 use super::node::Replica;
@@ -10,8 +12,6 @@ use super::types::{Offset, Payload};
 use crate::kv::command::Outcome;
 use crate::kv::entry::Entry;
 use crate::protocol::Effects;
-use netbelt_wire::mutant;
-use netbelt_wire::time::Time;
 
 impl Replica {
     /// Applies the committed entries, and responds to the requests that wait for them.
@@ -59,7 +59,8 @@ impl Replica {
     fn respond_to_write(&mut self, offset: Offset, outcome: Option<Outcome>, out: &mut Effects<Self>) {
         let acks = self.copies(offset);
         let Role::Leader(leader) = &mut self.role else { return };
-        let (id, term): (Option<RequestId>, _) = (leader.writes.remove(&offset), leader.epoch.term);
+        let id: Option<RequestId> = leader.writes.remove(&offset);
+        let term = leader.epoch.term;
         if let (Some(id), Some(outcome)) = (id, outcome) {
             self.respond(id, Ok(Answer::Written { outcome, term, offset, acks }), out);
         }

@@ -1,12 +1,13 @@
 //! Transfers the leadership to a follower that has all entries (Raft thesis §3.10).
 
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
+
 use super::message::{Body, Reason, Timer};
 use super::node::Replica;
 use super::role::{Role, Transfer};
 use super::types::{Rule, Term};
 use crate::protocol::Effects;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 /// In a leadership transfer, the leader pauses writes only when its successor lacks at most this many entries. The pause is then short.
 const MAX_SUCCESSOR_LAG: u64 = 1000;
@@ -68,7 +69,9 @@ impl Replica {
     /// Resends the request to take over the leadership, in case it was lost. Chooses another successor if the current one does not react.
     pub(super) fn resend_take_over(&mut self, out: &mut Effects<Self>) {
         if let Role::Leader(leader) = &mut self.role {
-            leader.followers.values_mut().for_each(|progress| progress.is_take_over_sent = false);
+            for progress in leader.followers.values_mut() {
+                progress.is_take_over_sent = false;
+            }
             if let Some(transfer) = leader.transfer.as_mut().filter(|transfer| transfer.successor.is_some()) {
                 transfer.repeats += 1;
                 if transfer.repeats > MAX_TAKE_OVER_REPEATS {
@@ -91,7 +94,9 @@ impl Replica {
     pub(super) fn end_transfer(&mut self, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         leader.transfer = None;
-        leader.followers.values_mut().for_each(|progress| progress.is_take_over_sent = false);
+        for progress in leader.followers.values_mut() {
+            progress.is_take_over_sent = false;
+        }
         out.set_timer(Timer::Flush, std::time::Duration::ZERO..=std::time::Duration::ZERO);
     }
 

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use bytes::Bytes;
+use netbelt_wire::node_id::NodeId;
 
 pub use crate::term::Term;
-use netbelt_wire::node_id::NodeId;
 
 /// Index of a log entry. The first entry has offset 1, and zero means "before the first entry".
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]

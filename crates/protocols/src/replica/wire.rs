@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::{Wire, WireError, at_end, put_sized, take, take_bool, take_sized};
 
 use super::log::REPLICA_HISTORIES;
 use super::message::{Append, Base, Body, Chunk, Message};
@@ -11,8 +13,6 @@ use super::record::{Promise, Record};
 use super::types::{Entry, Epoch, Offset, Payload, Position, StateHash, Term};
 use crate::kv::command::SessionRequest;
 use crate::wire::{put_time, take_time};
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::{Wire, WireError, at_end, put_sized, take, take_bool, take_sized};
 
 /// Version of the message and record formats.
 pub const PROTOCOL: u32 = 1;
@@ -108,8 +108,11 @@ impl Wire for Message {
             4 => Body::Claim { last: take_position(from)?, transfer: take_bool(from)? },
             5 => Body::Promise,
             6 => {
-                let (epoch, sent, prev) = (take_epoch(from)?, take_time(from)?, take_position(from)?);
-                let (commit, last) = (take_offset(from)?, take_offset(from)?);
+                let epoch = take_epoch(from)?;
+                let sent = take_time(from)?;
+                let prev = take_position(from)?;
+                let commit = take_offset(from)?;
+                let last = take_offset(from)?;
                 let bytes = from.try_get_u64()?;
                 let entries = take_entries(from)?;
                 Body::Append(Append { epoch, sent, prev, entries, commit, last, bytes })
@@ -312,7 +315,9 @@ fn take_node(from: &mut Bytes) -> Result<Option<NodeId>, WireError> {
 
 fn put_nodes(out: &mut BytesMut, nodes: &BTreeSet<NodeId>) {
     out.put_u16(u16::try_from(nodes.len()).expect("clusters are small"));
-    nodes.iter().for_each(|node| put_node(out, Some(*node)));
+    for node in nodes {
+        put_node(out, Some(*node));
+    }
 }
 
 fn take_nodes(from: &mut Bytes) -> Result<BTreeSet<NodeId>, WireError> {
@@ -353,7 +358,8 @@ fn take_histories(from: &mut Bytes) -> Result<Vec<(Epoch, Offset)>, WireError> {
     }
     let mut histories: Vec<(Epoch, Offset)> = Vec::new();
     for _ in 0..count {
-        let (epoch, first) = (take_epoch(from)?, take_offset(from)?);
+        let epoch = take_epoch(from)?;
+        let first = take_offset(from)?;
         if histories.last().is_some_and(|(_, before)| *before >= first) {
             return Err(WireError::Bad("order of histories"));
         }
@@ -420,7 +426,8 @@ mod tests {
     /// Generates consecutive entries from several epochs.
     fn entries() -> impl Strategy<Value = Vec<Entry>> {
         (offset(), vec((payload(), any::<bool>()), 0..8), epoch()).prop_map(|(first, payloads, epoch)| {
-            let (mut epoch, mut offset) = (epoch, first);
+            let mut epoch = epoch;
+            let mut offset = first;
             let entry = |(payload, is_next): (Payload, bool)| {
                 epoch.history = epoch.history.wrapping_add(u64::from(is_next));
                 let entry = Entry { position: Position { epoch, offset }, payload };

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::message::RequestId;
-use crate::raft::Term;
 use netbelt_wire::defaults::MAX_REQUESTS;
 use netbelt_wire::node_id::NodeId;
+
+use super::message::RequestId;
+use crate::raft::Term;
 
 /// Detects duplicates among the requests that followers forward to this leader, so that no request is proposed twice. For one term, it
 /// stores the latest [`MAX_REQUESTS`] request ids of each follower.

@@ -1,5 +1,9 @@
 //! Sends snapshots to followers, and receives snapshots from the leader.
 
+use netbelt_wire::mutant;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
+
 use super::application::Application;
 use super::message::{Event, RequestError};
 use super::node::{Origin, Replicated};
@@ -7,9 +11,6 @@ use super::snapshots::{Delay, Incoming, Install};
 use crate::memory::Growth;
 use crate::protocol::{Effects, Input};
 use crate::raft::{self, Body, Position, Term};
-use netbelt_wire::mutant;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 /// Sending snapshots to followers.
 impl<A: Application> Replicated<A> {

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use netbelt_wire::defaults::{CHUNK_BYTES, MAX_VALUE_BYTES};
+use netbelt_wire::{Wire, WireError, at_end, put_sized, take_sized};
 use serde::Serialize;
 use thiserror::Error;
 
@@ -14,8 +16,6 @@ use super::application::Application;
 use crate::raft::Raft;
 use crate::snapshot::{SnapshotError, ViewId};
 use crate::state_machine::JsonMachine;
-use netbelt_wire::defaults::{CHUNK_BYTES, MAX_VALUE_BYTES};
-use netbelt_wire::{Wire, WireError, at_end, put_sized, take_sized};
 
 /// Differs from every format of the key-value store.
 const FORMAT: u8 = 128;
@@ -204,12 +204,14 @@ impl<S: JsonMachine> Application for InJson<S> {
     fn finish_reading(bytes: Vec<u8>) -> Result<Self, SnapshotError> {
         let [FORMAT, has_cluster, rest @ ..] = &bytes[..] else { return Err(SnapshotError::Bad("format")) };
         let mut rest: &[u8] = rest;
-        let (cluster, version) = (rest.try_get_u64()?, rest.try_get_u64()?);
+        let cluster = rest.try_get_u64()?;
+        let version = rest.try_get_u64()?;
         let snapshot = serde_json::from_slice(rest).map_err(|error| {
             tracing::error!("the state machine cannot read its snapshot: {error}");
             SnapshotError::Bad("JSON")
         })?;
-        let (cluster, snapshot_bytes) = ((*has_cluster != 0).then_some(cluster), bytes.len() as u64);
+        let cluster = (*has_cluster != 0).then_some(cluster);
+        let snapshot_bytes = bytes.len() as u64;
         let mut restored = Self { cluster, version, snapshot_bytes, ..Self::default() };
         restored.machine.restore(snapshot);
         Ok(restored)

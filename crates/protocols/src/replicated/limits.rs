@@ -33,7 +33,9 @@ impl<A: Application> Replicated<A> {
         self.limits = limits;
         self.state.set_limits(&limits);
         self.limit_log();
-        self.snapshots.delayed.values_mut().for_each(|delay| *delay = Delay::Shrinkage);
+        for delay in self.snapshots.delayed.values_mut() {
+            *delay = Delay::Shrinkage;
+        }
     }
 
     /// Lets the log take as much memory as the state. A follower that needs more entries is served faster with a snapshot.

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_wire::node_id::NodeId;
 use thiserror::Error;
 
 use super::application::Application;
 use crate::raft::{self, Change, Configuration, Index, Refusal, RoleName, Term};
 use crate::snapshot::{SnapshotError, ViewId};
-use netbelt_wire::node_id::NodeId;
 
 /// Request id, chosen by the application. A node must never reuse an id, even after a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -21,10 +21,11 @@
 //! | the application's own writes and reports, prompt commits | [`duties`](self) |
 //! | memory | [`limits`](self) |
 
-use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Report};
-use crate::raft::{self, Raft};
 use netbelt_wire::node_id::NodeId;
 use netbelt_wire::time::Time;
+
+use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Report};
+use crate::raft::{self, Raft};
 
 mod application;
 mod backups;
@@ -88,7 +89,9 @@ impl<A: Application> Protocol for Replicated<A> {
             }
             Input::Elapsed(Timer::Raft(timer)) => self.step_raft(now, Input::Elapsed(timer), out),
             Input::Synced { took, more } => {
-                self.snapshots.own.iter_mut().for_each(|own| own.written.on_synced());
+                if let Some(own) = &mut self.snapshots.own {
+                    own.written.on_synced();
+                }
                 self.step_raft(now, Input::Synced { took, more }, out);
             }
             Input::Elapsed(Timer::Deadline) => {

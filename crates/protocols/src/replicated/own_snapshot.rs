@@ -1,5 +1,8 @@
 //! Writes a snapshot of this node's state to its log.
 
+use netbelt_wire::defaults::SNAPSHOT_PAUSE;
+use netbelt_wire::time::Time;
+
 use super::application::Application;
 use super::message::{Answer, Event, RequestError, RequestId, Timer};
 use super::node::Replicated;
@@ -7,8 +10,6 @@ use super::snapshots::OwnSnapshot;
 use crate::memory::Written;
 use crate::protocol::{Effects, Input};
 use crate::raft;
-use netbelt_wire::defaults::SNAPSHOT_PAUSE;
-use netbelt_wire::time::Time;
 
 impl<A: Application> Replicated<A> {
     pub(super) fn begin_snapshot_if_due(&mut self, now: Time, out: &mut Effects<Self>) {
@@ -55,7 +56,9 @@ impl<A: Application> Replicated<A> {
         if let Some(OwnSnapshot { view, written, waiting }) = self.snapshots.own.take() {
             self.state.close_view(view);
             self.snapshots.latest_bytes = written.bytes;
-            waiting.into_iter().for_each(|id| out.emit(Event::Answered { id, answer: Ok(Answer::Done) }));
+            for id in waiting {
+                out.emit(Event::Answered { id, answer: Ok(Answer::Done) });
+            }
         }
     }
 
@@ -68,6 +71,8 @@ impl<A: Application> Replicated<A> {
     }
 
     fn refuse_snapshot(waiting: Vec<RequestId>, out: &mut Effects<Self>) {
-        waiting.into_iter().for_each(|id| out.emit(Event::Answered { id, answer: Err(RequestError::Overloaded) }));
+        for id in waiting {
+            out.emit(Event::Answered { id, answer: Err(RequestError::Overloaded) });
+        }
     }
 }

@@ -75,9 +75,9 @@ impl<A: Application> Replay<A> {
                 self.latest_complete = Some(self.snapshots_seen);
                 if self.snapshots_seen == self.snapshot_to_restore {
                     let mut reader = A::Reader::default();
-                    std::mem::take(&mut self.parts)
-                        .into_iter()
-                        .try_for_each(|part| A::read_chunk(&mut reader, part))?;
+                    for part in std::mem::take(&mut self.parts) {
+                        A::read_chunk(&mut reader, part)?;
+                    }
                     self.state.restore(A::finish_reading(reader)?);
                 }
             }
@@ -111,10 +111,14 @@ impl<A: Application> Replicated<A> {
         records: impl IntoIterator<Item = Record> + Clone,
     ) -> Result<Self, RecoverError> {
         let mut recovery = Replay::new(config.initial.clone());
-        records.clone().into_iter().try_for_each(|record| recovery.push(record))?;
+        for record in records.clone() {
+            recovery.push(record)?;
+        }
         if let Some(snapshot) = recovery.lacks() {
             recovery = Replay::keeping(config.initial.clone(), snapshot);
-            records.into_iter().try_for_each(|record| recovery.push(record))?;
+            for record in records {
+                recovery.push(record)?;
+            }
         }
         recovery.finish(config, snapshot_every)
     }

@@ -1,13 +1,14 @@
 //! Handles the requests of this node's clients: accepts them, passes them to Raft or to the leader, and responds by their deadline.
 
+use netbelt_wire::mutant;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
+
 use super::application::{Application, Tag};
 use super::message::{Administration, Answer, Ask, Command, Event, Message, RequestError, RequestId};
 use super::node::{Origin, Replicated, Request, Stage, Work};
 use crate::protocol::{Effects, Input};
 use crate::raft::{self, Refusal, Term};
-use netbelt_wire::mutant;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 /// Accepting and submitting requests.
 impl<A: Application> Replicated<A> {
@@ -53,7 +54,8 @@ impl<A: Application> Replicated<A> {
             Ask::NextChunk(view) => return self.next_chunk(now, id, view, out),
             Ask::CloseView(view) => return self.close_backup(id, view, out),
         };
-        let (deadline, stage) = (now + timeout, Stage::Waiting { after: None });
+        let deadline = now + timeout;
+        let stage = Stage::Waiting { after: None };
         let request = Request { work, deadline, stage, may_be_done: false, is_tagged: false, resend_to: None };
         self.requests.insert(id, request);
         self.deadlines.set(now, deadline, out);
@@ -80,7 +82,8 @@ impl<A: Application> Replicated<A> {
             Work::Write(write) if leader != self.raft.config().id => {
                 let tag = Tag { boot_nonce: self.raft.config().boot_nonce, request: id.0 };
                 let tagged = self.state.with_tag(write, tag).filter(|_| !mutant!("follower_answers_before_apply"));
-                (request.stage, request.is_tagged) = (Stage::Forwarded(term), tagged.is_some());
+                request.stage = Stage::Forwarded(term);
+                request.is_tagged = tagged.is_some();
                 self.counters.forwarded += 1;
                 let request = tagged.unwrap_or_else(|| write.clone().into());
                 out.send(leader, Message::Forward { id, term, request });

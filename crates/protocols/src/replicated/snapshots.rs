@@ -9,14 +9,14 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 use super::application::Application;
 use super::message::RequestId;
 use crate::memory::{Limits, Written};
 use crate::raft::{ENTRY_MEMORY, InstallSnapshot, Term};
 use crate::snapshot::{SnapshotError, ViewId};
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 /// The snapshots in progress, and the counters that trigger the next local snapshot.
 #[derive(Debug)]
@@ -117,7 +117,8 @@ impl<A: Application> Snapshots<A> {
     }
 
     pub(super) const fn reset_applied(&mut self) {
-        (self.applied_bytes, self.applied_memory) = (0, 0);
+        self.applied_bytes = 0;
+        self.applied_memory = 0;
     }
 
     pub(super) fn is_due(&self, limits: &Limits) -> bool {

@@ -1,12 +1,12 @@
 //! The binary encoding of the messages between replicated nodes. Raft's own messages are encoded by the `raft` module.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::{Wire, WireError, at_end, put_sized, take_sized};
 
 use super::message::{Administration, Forwarding, Message, RequestId};
 use crate::raft::wire::{node_id, refusal_byte, take_refusal};
 use crate::raft::{self, Change, Term};
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::{Wire, WireError, at_end, put_sized, take_sized};
 
 /// Version of the protocol between nodes. Increment it when an older netbelt would reject or misinterpret a message.
 pub const PROTOCOL: u32 = 2;
@@ -47,15 +47,18 @@ impl<R: Wire> Wire for Message<R> {
         let whole = bytes.clone();
         match bytes.try_get_u8()? {
             tag::FORWARD => {
-                let (id, term) = (RequestId(bytes.try_get_u64()?), Term(bytes.try_get_u64()?));
+                let id = RequestId(bytes.try_get_u64()?);
+                let term = Term(bytes.try_get_u64()?);
                 Ok(Self::Forward { id, term, request: bytes })
             }
             tag::ADMINISTER => {
-                let (id, term) = (RequestId(bytes.try_get_u64()?), Term(bytes.try_get_u64()?));
+                let id = RequestId(bytes.try_get_u64()?);
+                let term = Term(bytes.try_get_u64()?);
                 Ok(Self::Administer { id, term, what: decode_administration(bytes)? })
             }
             tag::FORWARDED => {
-                let (id, term) = (RequestId(bytes.try_get_u64()?), Term(bytes.try_get_u64()?));
+                let id = RequestId(bytes.try_get_u64()?);
+                let term = Term(bytes.try_get_u64()?);
                 Ok(Self::Forwarded { id, term, result: decode_forwarding(bytes)? })
             }
             _ => raft::Message::decode(whole).map(Self::Raft),

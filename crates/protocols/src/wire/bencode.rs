@@ -4,7 +4,6 @@
 //! because a value that is signed or addressed by its hash must have exactly one encoding.
 
 use bytes::{BufMut, BytesMut};
-
 use netbelt_wire::WireError;
 
 /// Maximum nesting depth of lists and dictionaries.

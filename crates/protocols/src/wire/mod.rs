@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
-
 use netbelt_wire::time::Time;
 
 pub mod bencode;

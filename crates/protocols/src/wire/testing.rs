@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use proptest::prelude::*;
-
 use netbelt_wire::Wire;
 use netbelt_wire::time::Time;
+use proptest::prelude::*;
 
 pub(crate) fn encoded(wire: &impl Wire) -> Bytes {
     let mut out = BytesMut::new();

@@ -7,12 +7,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use netbelt_protocols::bully::{Bully, Command, Config, Id, RoleName, Term};
+use netbelt_wire::time::Time;
 use rand_chacha::rand_core::Rng;
 
 use crate::faults::{Kind, draw_within};
 use crate::world::World;
-use netbelt_protocols::bully::{Bully, Command, Config, Id, RoleName, Term};
-use netbelt_wire::time::Time;
 
 /// A simulated fault: the leader's command exits by itself, and the leader resigns.
 pub(super) const RESIGN: Kind = Kind::Own("resign");
@@ -108,7 +108,7 @@ impl Commands {
     /// Returns the time of the next pending action.
     pub(super) fn next_at(&self) -> Option<Time> {
         let next_of_slot = |slot: &Slot| {
-            let start = slot.pending_start.filter(|_| slot.running.is_none()).map(|(_, at)| at);
+            let start = if slot.running.is_none() { slot.pending_start.map(|(_, at)| at) } else { None };
             let running = slot.running.as_ref().and_then(Running::next_at);
             [start, running, slot.pending_exit.map(|(_, at)| at), slot.step_down_deadline].into_iter().flatten().min()
         };
@@ -132,7 +132,8 @@ impl Commands {
         }
         let drained_at = world.now() + draw_within(world.rng(), &(Duration::ZERO..=self.max_drain));
         let slot = self.slot(node);
-        (slot.pending_start, slot.handover) = (None, Some(term));
+        slot.pending_start = None;
+        slot.handover = Some(term);
         match &mut slot.running {
             Some(running) => running.drained_at = Some(drained_at),
             None => slot.pending_exit = Some((term, world.now())),
@@ -142,7 +143,9 @@ impl Commands {
     /// Stops the command of a node that has stepped down.
     pub(super) fn on_step_down(&mut self, world: &mut World<Bully>, node: Id, term: Term) {
         let slot = self.slot(node);
-        (slot.pending_start, slot.step_down_deadline, slot.handover) = (None, None, None);
+        slot.pending_start = None;
+        slot.step_down_deadline = None;
+        slot.handover = None;
         if slot.running.is_none() {
             slot.pending_exit = Some((term, world.now()));
         }
@@ -152,7 +155,9 @@ impl Commands {
     /// Stops the command of a crashed node. In reality, a guard process does this when its pipe from the node closes.
     pub(super) fn on_crash(&mut self, world: &mut World<Bully>, node: Id) {
         let slot = self.slot(node);
-        (slot.pending_start, slot.pending_exit, slot.step_down_deadline) = (None, None, None);
+        slot.pending_start = None;
+        slot.pending_exit = None;
+        slot.step_down_deadline = None;
         slot.handover = None;
         self.stop(world, node);
     }

@@ -23,6 +23,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use netbelt_protocols::bully::{Bully, Config, Event, Id, Reason, RoleName, Rule, Term};
+use netbelt_wire::time::Time;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 use serde::Serialize;
@@ -34,8 +36,6 @@ use crate::faults::{Kind, draw_within};
 use crate::firewall::{FIREWALL, Leadership};
 use crate::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::world::{Occurrence, Spawn, World};
-use netbelt_protocols::bully::{Bully, Config, Event, Id, Reason, RoleName, Rule, Term};
-use netbelt_wire::time::Time;
 
 /// Time limit for agreeing on a leader after the faults end: four times the longest timeout.
 pub const RECOVERY: Duration = Duration::from_secs(6);
@@ -89,7 +89,8 @@ pub struct Electors {
 impl fmt::Display for Electors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Config { rule, quorum, sticky, heartbeat, timeout, grace, .. } = &self.config;
-        let (quorum, sticky) = (on_off(*quorum), on_off(*sticky));
+        let quorum = on_off(*quorum);
+        let sticky = on_off(*sticky);
         let rule = rule.as_str();
         write!(
             f,
@@ -118,14 +119,18 @@ impl Scenario for Electors {
     fn draw(rng: &mut ChaCha8Rng, plan: &Plan) -> Self {
         let peers: Vec<_> = (1..=plan.nodes as u64).map(Id).collect();
         let mut one_in = |many: u64| rng.next_u64().is_multiple_of(many);
-        let (lowest, quorum, sticky, max_command_lifetime) = (one_in(2), !one_in(4), one_in(2), !one_in(3));
+        let lowest = one_in(2);
+        let quorum = !one_in(4);
+        let sticky = one_in(2);
+        let max_command_lifetime = !one_in(3);
         let timeout = draw_within(rng, &(Duration::from_millis(400)..=Duration::from_millis(1500)));
         // The lease of a leader does not follow the network, so it must be long enough for the longest round trip.
         let timeout = timeout + if plan.has_links() { Duration::from_secs(2) } else { Duration::ZERO };
         let heartbeat = draw_within(rng, &(timeout / 8..=timeout / 3));
         let grace = draw_within(rng, &(timeout / 20..=timeout / 2));
         let is = |name, drawn| plan.choice(name).map_or(drawn, |chosen| chosen == "on");
-        let (quorum, sticky) = (is("quorum", quorum), is("sticky", sticky));
+        let quorum = is("quorum", quorum);
+        let sticky = is("sticky", sticky);
         let drawn = if lowest { Rule::Lowest } else { Rule::Highest };
         let rule = plan.choice("rule").and_then(|rule| rule.parse().ok()).unwrap_or(drawn);
         let drains = quorum && plan.has(HANDOVER);

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use serde_json::json;
-
-use crate::observe::{Observable, encoded_bytes};
 use netbelt_protocols::bully::{Body, Bully, Id, Message};
 use netbelt_protocols::one_way::Pinging;
 use netbelt_wire::trace::facts::{Label, Look, facts};
+use serde_json::json;
+
+use crate::observe::{Observable, encoded_bytes};
 
 /// The message types that a script can name. The messages of the original bully algorithm keep their textbook names.
 pub(super) const MESSAGE_TYPES: &[&str] =

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use netbelt_protocols::bully::{Bully, Config, Id, Term, keeps_majority};
+use netbelt_wire::time::Time;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use crate::faults::{Kind, Schedule, draw_rate, pick};
 use crate::scenario::Plan;
 use crate::world::{Spawn, World};
-use netbelt_protocols::bully::{Bully, Config, Id, Term, keeps_majority};
-use netbelt_wire::time::Time;
 
 /// A simulated fault: a minority of the nodes, or all of them, restart with empty disks.
 pub(super) const WIPE: Kind = Kind::Own("wipe");
@@ -47,7 +47,8 @@ impl Operator {
             let rate = draw_rate(&mut rng, MAX_RATE);
             Schedule::new(if config.quorum && plan.has(kind) { rate } else { 0 })
         };
-        let (wipes, changes) = (schedule(WIPE), schedule(MEMBERS));
+        let wipes = schedule(WIPE);
+        let changes = schedule(MEMBERS);
         Self {
             rng,
             has_clock: wipes.next_at.is_some(),
@@ -60,7 +61,8 @@ impl Operator {
     }
 
     pub(super) fn spawn(&self, config: Config) -> Spawn<Bully> {
-        let (settings, has_clock) = (Rc::clone(&self.settings), self.has_clock);
+        let settings = Rc::clone(&self.settings);
+        let has_clock = self.has_clock;
         Box::new(move |id, _, records| {
             let settings = settings.borrow();
             let peers = settings.nodes.iter().copied().filter(|peer| *peer != id).collect();

@@ -5,14 +5,14 @@
 
 use std::time::Duration;
 
+use netbelt_protocols::bully::{Bully, Command, Config, Event, Id, Promise, RoleName, Rule, Timer, invariants};
+use netbelt_protocols::protocol::Input;
+use netbelt_wire::trace::facts::Facts;
 use serde_json::json;
 
 use super::checker::Checker;
 use super::observe::MESSAGE_TYPES;
 use crate::script::{Alarm, Answer, Field, Nodes, Refusal, Scripted, Words, switch};
-use netbelt_protocols::bully::{Bully, Command, Config, Event, Id, Promise, RoleName, Rule, Timer, invariants};
-use netbelt_protocols::protocol::Input;
-use netbelt_wire::trace::facts::Facts;
 
 #[derive(Clone, Default)]
 pub struct BullyScript {

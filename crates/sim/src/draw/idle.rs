@@ -18,7 +18,8 @@ pub fn remove_heartbeats(timeline: &mut Timeline) {
         idle.iter().filter_map(|beat| Some((beat.to, beat.from, beat.ended?.to_bits()))).collect();
     let answers_idle = |arrow: &Arrow| arrow.reply && arrivals.contains(&(arrow.from, arrow.to, arrow.sent.to_bits()));
     kept.retain(|arrow| !is_idle(arrow) || !answers_idle(arrow));
-    (timeline.arrows, timeline.words) = (kept, words);
+    timeline.arrows = kept;
+    timeline.words = words;
     if !idle.is_empty() {
         timeline.notes.push(match idle.len() {
             1 => "Not shown: 1 heartbeat that changes nothing (--heartbeats shows it)".to_owned(),
@@ -65,12 +66,14 @@ fn remove_empty_columns(timeline: &mut Timeline) {
     used.dedup();
     let column = |at: f64| 1.0 + used.partition_point(|used| *used < at) as f64;
     let bands = timeline.bands.iter_mut().chain(&mut timeline.pauses);
-    (timeline.arrows.iter_mut().flat_map(|arrow| arrow.ended.iter_mut().chain([&mut arrow.sent])))
+    for at in (timeline.arrows.iter_mut().flat_map(|arrow| arrow.ended.iter_mut().chain([&mut arrow.sent])))
         .chain(timeline.marks.iter_mut().map(|mark| &mut mark.at))
         .chain(timeline.lines.iter_mut().map(|(at, _, _)| at))
         .chain(timeline.logs.iter_mut().map(|log| &mut log.at))
         .chain(bands.flat_map(|band| [&mut band.from, &mut band.to]))
         .chain(timeline.isolations.iter_mut().flat_map(|off| [&mut off.from, &mut off.to]))
         .chain([&mut timeline.to])
-        .for_each(|at| *at = column(*at));
+    {
+        *at = column(*at);
+    }
 }

@@ -166,7 +166,8 @@ impl Picture<'_> {
 }
 
 fn cross(size: f64, width: f64) -> String {
-    let (x, twice) = (12.0 - size, 2.0 * size);
+    let x = 12.0 - size;
+    let twice = 2.0 * size;
     format!(
         "<path d=\"M{x} -{size}l{twice} {twice}m0 -{twice}l-{twice} {twice}\" fill=\"none\" class=\"s-bad\" stroke-width=\"{width}\"/>"
     )

@@ -72,7 +72,8 @@ pub fn lookup(hops: &[Hop], title: Option<&str>, theme: Theme) -> String {
          <style>{}</style><rect width=\"{WIDTH}\" height=\"{height}\" class=\"f-paper\"/>",
         colour::style(theme)
     ));
-    let (queried, unanswered) = (hops.len(), hops.len() - hops.iter().filter(answered).count());
+    let queried = hops.len();
+    let unanswered = hops.len() - hops.iter().filter(answered).count();
     let title = escape(title.unwrap_or("A lookup: each answer names nodes that are closer to the target"));
     put(format_args!("<text x=\"{LEFT}\" y=\"32\" font-size=\"20\" font-weight=\"bold\">{title}</text>"));
     put(format_args!(
@@ -84,7 +85,8 @@ pub fn lookup(hops: &[Hop], title: Option<&str>, theme: Theme) -> String {
     for distance in near..=far {
         let top = HEAD + ROW * (far - distance) as f64;
         let class = if (far - distance) % 2 == 0 { "f-card" } else { "f-paper" };
-        let (width, middle) = (WIDTH - LEFT - RIGHT, top + ROW / 2.0 + 5.0);
+        let width = WIDTH - LEFT - RIGHT;
+        let middle = top + ROW / 2.0 + 5.0;
         put(format_args!(
             "<rect x=\"{LEFT}\" y=\"{top}\" width=\"{width}\" height=\"{ROW}\" class=\"{class}\"/>\
              <text x=\"{}\" y=\"{middle}\" text-anchor=\"end\" class=\"f-soft\">2<tspan dy=\"-5\" font-size=\"10\">{distance}</tspan></text>",
@@ -106,7 +108,8 @@ pub fn lookup(hops: &[Hop], title: Option<&str>, theme: Theme) -> String {
     }
 
     for hop in hops {
-        let (from, y) = (x(hop.sent_at), y(hop));
+        let from = x(hop.sent_at);
+        let y = y(hop);
         let colour = DEPTH_COLOURS[(hop.depth - 1).min(DEPTH_COLOURS.len() - 1)];
         let tooltip = format!("{} at {}, 2^{} from the target, question {}", hop.id, hop.addr, hop.distance, hop.depth);
         let tooltip = escape(&tooltip);

@@ -68,7 +68,8 @@ impl<'a> Picture<'a> {
             label_answers: few(|arrow| arrow.reply && is_ballot(arrow.kind)),
             labels: Vec::new(),
         };
-        let (mut deepest, mut widest) = (0.0, picture.width);
+        let mut deepest = 0.0;
+        let mut widest = picture.width;
         for (at, _, text) in &window.lines {
             // Labels are rotated by 50 degrees, so each 13 px character extends about 5.5 px downwards.
             deepest = f64::max(deepest, 5.5 * label(text).chars().count() as f64);

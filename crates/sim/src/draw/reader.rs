@@ -66,7 +66,8 @@ pub fn read(mut lines: impl BufRead) -> Result<Trace, TraceError> {
         return Ok(Trace::Lookup(hops));
     }
     if let Some((reader, recording)) = reader.as_mut().zip(recording) {
-        (reader.timeline.names, reader.timeline.notes) = (recording.names, recording.notes);
+        reader.timeline.names = recording.names;
+        reader.timeline.notes = recording.notes;
     }
     reader.and_then(Reader::finish).map(Trace::Run).ok_or(TraceError::Empty)
 }
@@ -259,7 +260,8 @@ impl Reader {
     }
 
     fn role(&mut self, line: &Line, node: usize, at: f64) {
-        let (term, voters) = (line.number("term"), line.index("voters"));
+        let term = line.number("term");
+        let voters = line.index("voters");
         self.is_raft |= voters.is_some();
         let text = match term.zip(voters) {
             Some((term, _)) => format!("term {term}"),
@@ -301,7 +303,7 @@ impl Reader {
     fn arrow(&mut self, line: &Line, from: usize, to: usize, sent: f64) -> Arrow {
         let name = line.word("type").unwrap_or_default();
         let entries = line.entries().unwrap_or_default();
-        let known = raft_kind(name, !entries.is_empty()).filter(|_| self.is_raft);
+        let known = if self.is_raft { raft_kind(name, !entries.is_empty()) } else { None };
         let kind = known
             .unwrap_or_else(|| Kind::Other(intern(&mut self.timeline.words.types, name.trim_end_matches("_reply"))));
         let answer = line.flag("granted").or(line.flag("success"));
@@ -338,7 +340,9 @@ impl Reader {
             let (term, text) = if role == Role::Down { (band.term, band.text.clone()) } else { (term, text) };
             let has_said_nothing = band.text.is_empty() && term == Some(0);
             if band.role == Role::Started && role == Role::Follower && (has_said_nothing || band.text == text) {
-                (band.role, band.term, band.text) = (role, term, text.clone()); // every Raft node starts as a follower
+                band.role = role;
+                band.term = term;
+                band.text = text.clone(); // every Raft node starts as a follower
             }
             if (band.role, &band.text) == (role, &text) {
                 return; // no visible change, for example if only the known leader has changed
@@ -358,7 +362,10 @@ impl Reader {
     /// If `reply` grants a new vote in the receiver's current election, adds the updated vote count to the picture.
     fn count_vote(&mut self, reply: &Arrow, term: Option<u64>, at: f64) {
         let node = reply.to;
-        let Some(band) = self.open.get(&node).filter(|_| reply.reply && reply.answer == Some(true)) else { return };
+        if !reply.reply || reply.answer != Some(true) {
+            return;
+        }
+        let Some(band) = self.open.get(&node) else { return };
         let pre = match (band.role, reply.kind) {
             (Role::PreCandidate, Kind::PreVote) if term == band.term.map(|term| term + 1) => true,
             (Role::Candidate, Kind::Vote) if term == band.term => false,
@@ -417,10 +424,13 @@ impl Reader {
             match band.role {
                 Role::Started if !self.is_raft => {
                     let up = Role::Other(intern(&mut self.timeline.words.states, "up"));
-                    (band.role, band.term, band.text) = (up, None, String::new());
+                    band.role = up;
+                    band.term = None;
+                    band.text = String::new();
                 }
                 Role::Started | Role::Down if self.is_raft && band.text.is_empty() => {
-                    (band.term, band.text) = (Some(0), "term 0".to_owned());
+                    band.term = Some(0);
+                    band.text = "term 0".to_owned();
                 }
                 _ => {}
             }

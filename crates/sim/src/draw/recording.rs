@@ -39,7 +39,8 @@ impl Recording {
             "down" => vec![json!({ "event": "crash", "id": id })],
             "up" => vec![json!({ "event": "start", "id": id })],
             "role" => {
-                let (state, term) = (line.word("state"), line.number("term"));
+                let state = line.word("state");
+                let term = line.number("term");
                 let role =
                     json!({ "event": "role", "id": id, "state": state, "term": term, "voters": self.names.len() });
                 let reason = line.word("reason").filter(|_| state != Some("follower") || line.word("leader").is_none());

@@ -38,7 +38,8 @@ pub fn svg(window: &Timeline, title: Option<&str>, theme: Theme) -> String {
 
 impl Picture<'_> {
     fn head(&mut self, theme: Theme) {
-        let (width, height) = (self.width.ceil(), (self.pen.1 + 22.0).ceil());
+        let width = self.width.ceil();
+        let height = (self.pen.1 + 22.0).ceil();
         self.put(format_args!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\" \
              font-family=\"Helvetica, Arial, 'Liberation Sans', sans-serif\" font-size=\"16\" class=\"f-ink\">"
@@ -58,7 +59,8 @@ impl Picture<'_> {
                 ));
             }
         }
-        let (inner, clip) = (self.inner, self.bottom() + 10.0);
+        let inner = self.inner;
+        let clip = self.bottom() + 10.0;
         self.put(format_args!(
             "<pattern id=\"paused\" width=\"8\" height=\"8\" patternUnits=\"userSpaceOnUse\" patternTransform=\"rotate(45)\">\
              <rect width=\"3\" height=\"8\" class=\"f-soft\" fill-opacity=\"0.55\"/></pattern>"
@@ -75,10 +77,12 @@ impl Picture<'_> {
     fn time_axis(&mut self) {
         let Timeline { from, to, .. } = *self.window;
         let step = nice_step((to - from) / 10.0);
-        let (top, bottom) = (self.top - 8.0, self.bottom() + 10.0);
+        let top = self.top - 8.0;
+        let bottom = self.bottom() + 10.0;
         let mut tick = (from / step).ceil() * step;
         while tick <= to {
-            let (x, label) = (self.x(tick), time(tick, step));
+            let x = self.x(tick);
+            let label = time(tick, step);
             // Right-align a label that the edge of the picture would otherwise clip.
             let anchor = if self.width - x < 5.0 * label.len() as f64 { "end" } else { "middle" };
             let at = if anchor == "end" { self.width - 8.0 } else { x };
@@ -93,7 +97,8 @@ impl Picture<'_> {
 
     /// Labels the horizontal axis with the script's lines, each at the step where that line starts. Skips labels that would overlap.
     fn step_axis(&mut self) {
-        let (top, bottom) = (self.top - 8.0, self.bottom() + 10.0);
+        let top = self.top - 8.0;
+        let bottom = self.bottom() + 10.0;
         let mut free = f64::MIN;
         for (at, number, text) in &self.window.lines {
             let x = self.x(*at);
@@ -102,7 +107,8 @@ impl Picture<'_> {
                 continue;
             }
             free = x + 13.0;
-            let (short, text) = (escape(&label(text)), escape(text));
+            let short = escape(&label(text));
+            let text = escape(text);
             self.put(format_args!(
                 "<text transform=\"translate({:.1} {:.1}) rotate(50)\" font-size=\"13\" class=\"f-soft\">{short}\
                  <title>line {number}: {text}</title></text>",
@@ -115,7 +121,8 @@ impl Picture<'_> {
     fn lanes(&mut self) {
         for node in 1..=self.window.nodes {
             let y = self.y(node);
-            let (x, text_y) = (LEFT - 14.0, y + 20.0);
+            let x = LEFT - 14.0;
+            let text_y = y + 20.0;
             let name = self.window.names.get(node - 1).map_or_else(|| format!("n{node}"), |name| label(name));
             // Shrink the font so that the name fits to the left of the lane.
             let size = (72 / name.chars().count().max(1)).clamp(9, 20);
@@ -124,7 +131,8 @@ impl Picture<'_> {
                 "<text x=\"{x}\" y=\"{text_y}\" text-anchor=\"end\" font-size=\"{size}\" font-weight=\"bold\">{name}</text>"
             ));
             if !self.window.logs.is_empty() {
-                let (inner, height) = (self.inner, self.lane());
+                let inner = self.inner;
+                let height = self.lane();
                 self.put(format_args!(
                     "<rect x=\"{LEFT}\" y=\"{y}\" width=\"{inner}\" height=\"{height}\" class=\"f-card\"/>\
                      <text x=\"{x}\" y=\"{}\" text-anchor=\"end\" font-size=\"13\" class=\"f-soft\">log</text>",
@@ -136,7 +144,9 @@ impl Picture<'_> {
             self.band(band);
         }
         for band in &self.window.pauses {
-            let (x, y, width) = (self.x(band.from), self.y(band.node), self.x(band.to) - self.x(band.from));
+            let x = self.x(band.from);
+            let y = self.y(band.node);
+            let width = self.x(band.to) - self.x(band.from);
             self.put(format_args!(
                 "<rect x=\"{x:.1}\" y=\"{y}\" width=\"{width:.1}\" height=\"{BAND}\" fill=\"url(#paused)\">\
                  <title>n{} pauses</title></rect>",
@@ -144,8 +154,9 @@ impl Picture<'_> {
             ));
         }
         for partition in &self.window.isolations {
-            let (x, y, width) =
-                (self.x(partition.from), self.y(partition.first) - 5.0, self.x(partition.to) - self.x(partition.from));
+            let x = self.x(partition.from);
+            let y = self.y(partition.first) - 5.0;
+            let width = self.x(partition.to) - self.x(partition.from);
             let names: Vec<_> = (partition.first..=partition.last).map(|node| format!("n{node}")).collect();
             self.put(format_args!(
                 "<rect x=\"{x:.1}\" y=\"{y}\" width=\"{width:.1}\" height=\"{}\" rx=\"5\" fill=\"none\" class=\"s-bad\" \
@@ -158,7 +169,8 @@ impl Picture<'_> {
 
     fn band(&mut self, band: &Band) {
         let Band { node, role, .. } = *band;
-        let (x, y) = (self.x(band.from), self.y(node));
+        let x = self.x(band.from);
+        let y = self.y(node);
         let width = self.x(band.to) - x;
         let (colour, _) = colour::of_role(role, &self.window.words);
         let title = escape(&self.describe(band));
@@ -179,7 +191,8 @@ impl Picture<'_> {
     /// Labels a role bar with the most detailed text that fits its width.
     fn band_label(&mut self, band: &Band) {
         let Band { node, role, term, ref text, .. } = *band;
-        let (x, y) = (self.x(band.from), self.y(node));
+        let x = self.x(band.from);
+        let y = self.y(node);
         let width = self.x(band.to) - x;
         let (colour, name) = colour::of_role(role, &self.window.words);
         let whole = self.describe(band);
@@ -244,7 +257,8 @@ impl Picture<'_> {
         let node = log.node;
         let y = self.y(node) + BAND + 22.0;
         if let Some(last) = log.first.checked_sub(1).filter(|last| *last > 0) {
-            let (width, middle) = (SNAPSHOT - 3.0, x + SNAPSHOT / 2.0 - 1.5);
+            let width = SNAPSHOT - 3.0;
+            let middle = x + SNAPSHOT / 2.0 - 1.5;
             self.put(format_args!(
                 "<g><rect x=\"{x:.1}\" y=\"{y}\" width=\"{width:.1}\" height=\"36\" rx=\"3\" stroke-width=\"1.4\" \
                  class=\"f-paper s-snapshot\"/><text x=\"{middle:.1}\" y=\"{}\" text-anchor=\"middle\" font-size=\"14\" \
@@ -258,7 +272,8 @@ impl Picture<'_> {
             let width = box_width(entry);
             let dashed = if *index > commit { " stroke-dasharray=\"3 3\"" } else { "" };
             let colour = colour::of_term(*term);
-            let (tooltip, short) = (escape(text), escape(&box_text(text)));
+            let tooltip = escape(text);
+            let short = escape(&box_text(text));
             self.put(format_args!(
                 "<g><rect x=\"{x:.1}\" y=\"{y}\" width=\"{:.1}\" height=\"36\" rx=\"3\" stroke-width=\"1.4\" class=\"f-{colour} s-soft\"\
                  {dashed}/><text x=\"{:.1}\" y=\"{}\" text-anchor=\"middle\" font-size=\"14\">{short}</text>\
@@ -416,7 +431,8 @@ impl Picture<'_> {
                 MarkKind::Cut { from, to } => self.link_mark(x, from, to, "bad", "cut"),
                 MarkKind::Join { from, to } => self.link_mark(x, from, to, "good", "joined"),
                 MarkKind::Heal => {
-                    let (top, bottom) = (self.top - 8.0, self.bottom() + 10.0);
+                    let top = self.top - 8.0;
+                    let bottom = self.bottom() + 10.0;
                     self.put(format_args!(
                         "<path d=\"M{x:.1} {top}V{bottom}\" class=\"s-good\" stroke-width=\"2\" stroke-dasharray=\"2 4\"/>\
                          <text x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"end\" class=\"f-good s-paper halo\">all faults end</text>",
@@ -439,7 +455,8 @@ impl Picture<'_> {
 
     /// Draws a short arrow above the lane: downwards for a client's request, upwards for the response.
     fn client(&mut self, x: f64, node: usize, text: &str, answered: bool) {
-        let (low, high) = (self.y(node) - 3.0, self.y(node) - 25.0);
+        let low = self.y(node) - 3.0;
+        let high = self.y(node) - 25.0;
         let (from, to, head) = if answered { (low, high, 6) } else { (high, low, -6) };
         let label = if answered { "ok".to_owned() } else { escape(&box_text(text)) };
         let whole = if answered { "is written" } else { "is to be written" };

@@ -44,7 +44,9 @@ pub fn window(timeline: &Timeline, from: Option<f64>, to: Option<f64>) -> Option
     let mut notes = timeline.notes.clone();
     if chosen.is_some() {
         let seconds = |at: f64| format!("{:.3} s", at / 1e6);
-        let (from, to, end) = (seconds(from), seconds(to), seconds(timeline.to));
+        let from = seconds(from);
+        let to = seconds(to);
+        let end = seconds(timeline.to);
         notes.push(format!(
             "{from} to {to} of {end}: most happens here (--from and --to show another part, --from 0s all)"
         ));

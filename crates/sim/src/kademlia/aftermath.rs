@@ -5,13 +5,13 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use netbelt_protocols::kademlia::{Endpoint, Family, Id, StoredItem};
+use netbelt_wire::time::Time;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
 use super::witness::Witness;
 use crate::world::World;
-use netbelt_protocols::kademlia::{Endpoint, Family, Id, StoredItem};
-use netbelt_wire::time::Time;
 
 /// Time to wait after a restart or after the last node has joined, so that the nodes can pass their items on to closer nodes.
 const SETTLE: Duration = Duration::from_secs(20);
@@ -45,7 +45,8 @@ impl Aftermath {
         let joins = newcomers.iter().copied().map(Step::Join).chain([Step::Settle]);
         let restarts = nodes.iter().chain(&newcomers).copied().map(Step::Restart);
         let steps = joins.chain(restarts).filter(|_| count > 0).collect();
-        let (has_state, interval) = (rng.next_u64().is_multiple_of(2), Duration::from_millis(rng.next_u64() % 2000));
+        let has_state = rng.next_u64().is_multiple_of(2);
+        let interval = Duration::from_millis(rng.next_u64() % 2000);
         Self { newcomers, has_state, interval, disks: Disks::default(), steps }
     }
 
@@ -58,7 +59,9 @@ impl Aftermath {
             }
             Step::Settle => SETTLE,
             Step::Restart(node) => {
-                if let Some(machine) = world.machine(node).map(Witness::machine).filter(|_| self.has_state) {
+                if let Some(machine) = world.machine(node).map(Witness::machine)
+                    && self.has_state
+                {
                     let disk = (machine.id(Family::V4), machine.items_since(0).cloned().collect());
                     self.disks.lock().expect("no holder of the lock panics").insert(node, disk);
                 }

@@ -22,7 +22,8 @@ impl RoundTrips {
             return self.median;
         }
         let pair = u64::from(a.min(b)) << 32 | u64::from(a.max(b));
-        let (first, second) = (mixed(pair), mixed(!pair));
+        let first = mixed(pair);
+        let second = mixed(!pair);
         // Convert two uniform numbers to a normally distributed number (Box and Muller 1958).
         let normal = (-2.0 * fraction(first).ln()).sqrt() * (TAU * fraction(second)).cos();
         self.median.mul_f64((self.spread * normal).exp())

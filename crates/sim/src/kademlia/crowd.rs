@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use netbelt_protocols::kademlia::{Body, Contact, Endpoint, Id, Message, Method, Query, Reply};
 
 use super::address::Node;
-use netbelt_protocols::kademlia::{Body, Contact, Endpoint, Id, Message, Method, Query, Reply};
 
 /// Number of false contacts in a response. An honest response has the same number of contacts.
 const CONTACTS_PER_RESPONSE: usize = 8;
@@ -36,7 +36,8 @@ impl Crowd {
         assert!(targets.len() <= MOST_TARGETS, "each target has a port");
         liars.sort_unstable();
         self.target_indices = targets.iter().copied().zip(0..).collect();
-        (self.liars, self.targets) = (liars, targets);
+        self.liars = liars;
+        self.targets = targets;
     }
 
     pub fn has(&self, node: Node) -> bool {

@@ -18,6 +18,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
+use netbelt_protocols::kademlia::{
+    Command, Config, Endpoint, Event, Family, Found, Id, Item, LIFETIME, Limits, RequestId, Search, Store, Stored,
+};
+use netbelt_wire::time::Time;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 use serde::Serialize;
@@ -28,13 +32,9 @@ use super::witness::{Manner, Witness};
 use crate::faults::{draw_within, pick};
 use crate::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::world::{Occurrence, Spawn, World};
-use netbelt_protocols::kademlia::{
-    Command, Config, Endpoint, Event, Family, Found, Id, Item, LIFETIME, Limits, RequestId, Search, Store, Stored,
-};
-use netbelt_wire::time::Time;
 
 /// Time limit for finding all items after the faults end. The limit is long because nodes refresh sparse buckets only every 15 minutes.
-pub const RECOVERY: Duration = Duration::from_secs(40 * 60);
+pub const RECOVERY: Duration = Duration::from_mins(40);
 /// Time after the end of the faults by which all items must have expired. The extra 25 s allow for a `put` that is still in flight.
 const EXPIRY: Duration = LIFETIME.saturating_add(Duration::from_secs(25));
 /// Time that a node gets to delete its expired items after it resumes from a pause.
@@ -134,7 +134,8 @@ enum Goal {
 impl fmt::Display for Nodes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let of = |manner| self.nodes.values().filter(|other| **other == manner).count();
-        let (liars, readers) = (of(Manner::Liar), of(Manner::ReadOnly));
+        let liars = of(Manner::Liar);
+        let readers = of(Manner::ReadOnly);
         let addresses = if self.bootstrap_nodes()[0].is_local() { "private" } else { "public" };
         let Limits { items, replies_per_source, .. } = self.limits;
         write!(
@@ -157,13 +158,15 @@ impl Scenario for Nodes {
 
     fn draw(rng: &mut ChaCha8Rng, plan: &Plan) -> Self {
         let mut up_to = |most: u64| rng.next_u64() % (most + 1);
-        let (is_public, is_small) = (up_to(1) == 0, up_to(3) == 0);
+        let is_public = up_to(1) == 0;
+        let is_small = up_to(3) == 0;
         // Some seeds use public addresses, because nodes apply their defences against Sybil attacks only to public addresses.
         let address = |node: usize| {
             let node = node as u8;
             if is_public { Ipv4Addr::new(100 + node, 1 + node, 7, 1) } else { Ipv4Addr::new(10, 0, 0, 1 + node) }
         };
-        let (liars, readers) = (up_to(plan.nodes as u64 / 6) as usize, up_to(2) as usize);
+        let liars = up_to(plan.nodes as u64 / 6) as usize;
+        let readers = up_to(2) as usize;
         let manner = |node| match plan.nodes - node {
             left if left <= liars => Manner::Liar,
             left if left <= liars + readers && node >= BOOTSTRAP_NODES => Manner::ReadOnly,
@@ -173,7 +176,8 @@ impl Scenario for Nodes {
             (0..plan.nodes).map(|node| (Endpoint::new(address(node).into(), PORT), manner(node))).collect();
         let mut limits = Limits::default();
         if is_small {
-            (limits.items, limits.replies_per_source) = (1 + up_to(20) as usize, 2 + up_to(10) as u32);
+            limits.items = 1 + up_to(20) as usize;
+            limits.replies_per_source = 2 + up_to(10) as u32;
         }
         let max_request_interval = Duration::from_millis(50 + up_to(1000));
         let mut draws = Draws::new(rng, plan);
@@ -212,15 +216,20 @@ impl Scenario for Nodes {
     }
 
     fn spawn(&self) -> Spawn<Witness> {
-        let (nodes, limits, well_known) = (self.nodes.clone(), self.limits, self.bootstrap_nodes());
+        let nodes = self.nodes.clone();
+        let limits = self.limits;
+        let well_known = self.bootstrap_nodes();
         let disks = self.aftermath.disks.clone();
         Box::new(move |at, seed, _| {
             let manner = nodes.get(&at).copied().unwrap_or_default();
             let contacts = well_known.iter().copied().filter(|other| *other != at).collect();
             let (id, items) = disks.lock().expect("no holder of the lock panics").remove(&at).unwrap_or_default();
-            let (networks, read_only) = (vec![(Family::V4, id)], manner == Manner::ReadOnly);
+            let networks = vec![(Family::V4, id)];
+            let read_only = manner == Manner::ReadOnly;
             let mut node = Witness::new(manner, Config { networks, contacts, read_only, limits, ..Config::new(seed) });
-            items.iter().for_each(|stored| node.restore(stored));
+            for stored in &items {
+                node.restore(stored);
+            }
             node
         })
     }
@@ -265,7 +274,8 @@ impl Scenario for Nodes {
             }
             None if choice < 7 => {
                 let targets: Vec<_> = self.item_versions.keys().copied().collect();
-                let (target, first) = (pick(world.rng(), &targets), choice == 3);
+                let target = pick(world.rng(), &targets);
+                let first = choice == 3;
                 self.get(world, node, target, first);
             }
             None => {
@@ -291,7 +301,9 @@ impl Scenario for Nodes {
 
     fn on_healed(&mut self, world: &mut World<Witness>) {
         self.remaining_targets = Some(self.item_versions.keys().copied().collect());
-        (self.phase, self.healed_at, self.next_at) = (Phase::Recovery, world.now(), world.now());
+        self.phase = Phase::Recovery;
+        self.healed_at = world.now();
+        self.next_at = world.now();
     }
 
     fn has_recovered(&self, _world: &World<Witness>) -> bool {
@@ -367,14 +379,16 @@ impl Nodes {
                 for node in world.peers().to_vec() {
                     world.pause(node, expiry.since(now));
                 }
-                (self.phase, self.next_at) = (Phase::Expiry, expiry + WAKE_UP);
+                self.phase = Phase::Expiry;
+                self.next_at = expiry + WAKE_UP;
             }
             Phase::Recovery | Phase::Recheck => return false,
             Phase::Expiry | Phase::Over => {
                 let items: usize = world.machines().map(|node| node.machine().kept().0).sum();
                 self.violation =
                     (items > 0).then(|| format!("expiry: nodes have {items} items {EXPIRY:?} after the last put"));
-                (self.phase, self.next_at) = (Phase::Over, now + RECOVERY);
+                self.phase = Phase::Over;
+                self.next_at = now + RECOVERY;
             }
         }
         true
@@ -391,7 +405,8 @@ impl Nodes {
         if owner >= OWNERS {
             return Item::immutable(value);
         }
-        let (key, salt) = (SigningKey::from_bytes(&[owner + 1; 32]), Bytes::from(vec![b's'; usize::from(owner)]));
+        let key = SigningKey::from_bytes(&[owner + 1; 32]);
+        let salt = Bytes::from(vec![b's'; usize::from(owner)]);
         let first = Item::mutable(&key, salt.clone(), 1, value.clone());
         match self.item_versions.get(&first.target()).and_then(|versions| versions.last()?.seq()) {
             Some(seq) => Item::mutable(&key, salt, seq + 1, value),
@@ -455,13 +470,14 @@ impl Nodes {
         {
             return Err(format!("integrity: {node} receives {item:?}, which no client has stored"));
         }
-        let (id, places) = (self.next_request_id(), found.places);
+        let id = self.next_request_id();
+        let places = found.places;
         let what = match goal {
             Goal::Get(target) => {
                 self.figures.found += u64::from(found.item.is_some());
                 let expected = self.expected(world, target).max(self.surviving_versions.get(&target).copied());
                 let is_enough = expected.is_none() || found.item.as_ref().map(Item::seq) >= expected;
-                if let Some(sought) = self.remaining_targets.as_mut().filter(|_| is_enough) {
+                if is_enough && let Some(sought) = self.remaining_targets.as_mut() {
                     sought.remove(&target);
                 }
                 return Ok(());
@@ -503,6 +519,6 @@ impl Nodes {
 }
 
 fn search_for(item: &Item, first: bool) -> Search {
-    let salt = item.signed.as_ref().map(|signed| signed.salt.clone()).unwrap_or_default();
+    let salt = item.signed.as_ref().map_or_default(|signed| signed.salt.clone());
     Search::Item { target: item.target(), salt, first }
 }

@@ -1,15 +1,16 @@
 //! Describes DHT nodes and messages for traces.
 
+use netbelt_protocols::kademlia::{Body, Endpoint, Message, Reply};
+use netbelt_wire::trace::facts::{Label, Look, facts};
 use serde_json::json;
 
 use super::witness::Witness;
 use crate::observe::Observable;
-use netbelt_protocols::kademlia::{Body, Endpoint, Message, Reply};
-use netbelt_wire::trace::facts::{Label, Look, facts};
 
 impl Observable for Witness {
     fn looks(&self, _number: impl Fn(Endpoint) -> usize) -> Vec<Look> {
-        let (nodes, (items, _)) = (self.machine().contacts().count(), self.machine().kept());
+        let nodes = self.machine().contacts().count();
+        let (items, _) = self.machine().kept();
         let state = if nodes == 0 { "alone" } else { "joined" };
         vec![Look::new("role", facts([("state", json!(state)), ("nodes", json!(nodes)), ("items", json!(items))]))]
     }

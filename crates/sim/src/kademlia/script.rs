@@ -10,17 +10,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
-use serde_json::json;
-
-use super::address::PORT;
-use super::witness::{Manner, Witness};
-use crate::script::{Alarm, Answer, Field, Late, Nodes, Scripted, Words};
 use netbelt_protocols::kademlia::{
     Command, Config, Endpoint, Event, Family, Found, Id, Item, Kademlia, RequestId, Search, Store, Stored, Timer,
     mutable_target,
 };
 use netbelt_protocols::protocol::Input;
 use netbelt_wire::trace::facts::{Facts, object};
+use serde_json::json;
+
+use super::address::PORT;
+use super::witness::{Manner, Witness};
+use crate::script::{Alarm, Answer, Field, Late, Nodes, Scripted, Words};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The key that signs all items.

@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{Rng, SeedableRng};
-
 use netbelt_protocols::kademlia::{
     Body, Command, Config, Contact, Endpoint, Event, Family, Id, Kademlia, Message, Method, Reply, StoredItem, Timer,
 };
 use netbelt_protocols::protocol::{Effect, Effects, Input, NoRecord, Protocol};
 use netbelt_wire::time::Time;
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
 
 /// Size of the largest response in bytes. Used to convert the rate limit from responses to bytes.
 const MAX_RESPONSE_BYTES: u64 = 1472;
@@ -109,7 +108,8 @@ impl Witness {
     fn check(&self) {
         let stranger = self.machine.contacts().find(|contact| !self.responders.contains(contact));
         assert!(stranger.is_none(), "{stranger:?} is in a routing table, but has never answered");
-        let ((items, _), most) = (self.machine.kept(), self.machine.config().limits.items);
+        let (items, _) = self.machine.kept();
+        let most = self.machine.config().limits.items;
         assert!(items <= most, "a node keeps {items} items, but the limit is {most}");
     }
 }

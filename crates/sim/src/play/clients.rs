@@ -49,7 +49,8 @@ impl Clients {
             "read" | "get" => ("read", words(1)),
             _ => return None,
         };
-        let (node, first) = (node_number(node)?, tick.answers.first()?);
+        let node = node_number(node)?;
+        let first = tick.answers.first()?;
         let outcome = if tick.is_refused() { Outcome::Failed(reason(first)) } else { Outcome::Waiting };
         let proposal = first["index"].as_u64().zip(first["term"].as_u64()).filter(|_| tick.command == "propose");
         let sentence = format!("The client asks n{node} to {}.", format!("{verb} {object}").trim_end());
@@ -143,6 +144,6 @@ fn outcome(answer: &Value) -> Outcome {
 }
 
 fn reason(answer: &Value) -> String {
-    let hint = answer["leader"].as_u64().map(|leader| format!(", try n{leader}")).unwrap_or_default();
+    let hint = answer["leader"].as_u64().map_or_default(|leader| format!(", try n{leader}"));
     plain(&answer["error"]) + &hint
 }

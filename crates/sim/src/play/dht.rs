@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use netbelt_protocols::kademlia::{Body, Family, Id, Method, Query, Reply};
+use netbelt_wire::trace::event::{Flight, Moment, What};
 use serde_json::{Value, json};
 
 use super::playable::{Details, Phrase, Playable, Sentences, Tick, news, routine};
@@ -11,8 +13,6 @@ use super::words::{names, node_number, subject};
 use crate::kademlia::script::{DhtScript, target};
 use crate::kademlia::witness::Manner;
 use crate::script::{Nodes, Scripted};
-use netbelt_protocols::kademlia::{Body, Family, Id, Method, Query, Reply};
-use netbelt_wire::trace::event::{Flight, Moment, What};
 
 type Network = Nodes<DhtScript>;
 
@@ -85,10 +85,10 @@ impl Playable for DhtScript {
     fn message_details(nodes: &Network, flight: &Flight) -> Option<Details> {
         let fields = match &nodes.message(flight.id)?.body {
             Body::Query(query) => {
-                vec![("sender's id", bits(query.id)), ("target", query.method.target().map(bits).unwrap_or_default())]
+                vec![("sender's id", bits(query.id)), ("target", query.method.target().map_or_default(bits))]
             }
             Body::Reply(reply) => {
-                let bencoded = reply.item.as_ref().map(|item| String::from_utf8_lossy(&item.value)).unwrap_or_default();
+                let bencoded = reply.item.as_ref().map_or_default(|item| String::from_utf8_lossy(&item.value));
                 let value = bencoded.split_once(':').unwrap_or_default().1.to_owned();
                 vec![("sender's id", bits(reply.id)), ("nodes", names(named(reply))), ("value", value)]
             }
@@ -205,7 +205,10 @@ impl Lookup {
     }
 
     fn replies(&mut self, nodes: &Network, tick: &Tick<'_>) -> Vec<String> {
-        let (mut having, mut lacking, mut silent, mut all_named) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut having = Vec::new();
+        let mut lacking = Vec::new();
+        let mut silent = Vec::new();
+        let mut all_named = Vec::new();
         for step in tick.moments.chunk_by(|one, next| one.step == next.step) {
             match step {
                 [Moment { what: What::Lost(query, _), .. }] if self.is_query(query) => silent.push(query.to),
@@ -245,7 +248,8 @@ impl Lookup {
         let mut sentences = Vec::new();
         let puts: Vec<_> = sent(tick).filter(|message| message.label.kind == "put").collect();
         for group in puts.chunk_by(|one, next| one.from == next.from) {
-            let (from, to) = (group[0].from, names(group.iter().map(|one| one.to)));
+            let from = group[0].from;
+            let to = names(group.iter().map(|one| one.to));
             let body = nodes.message(group[0].id).map(|message| &message.body);
             if let Some(Body::Query(Query { method: Method::HandOver { .. }, .. })) = body {
                 sentences.push(format!("n{from} copies the value to {to}, because the closest nodes have changed."));

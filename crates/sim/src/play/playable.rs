@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
-
-use crate::script::{Nodes, Scripted};
 use netbelt_protocols::protocol::Protocol;
 use netbelt_protocols::tally::Tally;
 use netbelt_wire::trace::event::{Flight, Moment};
+use serde_json::Value;
+
+use crate::script::{Nodes, Scripted};
 
 /// Names and values that a click shows.
 pub(super) type Details = Vec<(String, String)>;

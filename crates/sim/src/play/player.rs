@@ -129,7 +129,8 @@ fn act<S: Playable>(tape: &mut Tape<S>, play: Play) -> Result<Value, String> {
     if !tape.seek(play.at.saturating_sub(matches!(play.action, Action::Back).into()).max(1))? {
         return again(tape, play);
     }
-    let (place, is_at_end) = (tape.run.place, tape.run.is_at_end(&tape.lines));
+    let place = tape.run.place;
+    let is_at_end = tape.run.is_at_end(&tape.lines);
     let rules = play.setup.scene.as_deref().and_then(course::rules);
     let at = match play.action {
         _ if place.at == 0 => return Err("The script has no commands. Start it with 'nodes COUNT'.".to_owned()),
@@ -183,7 +184,8 @@ fn within(max_bytes: usize, lines: Vec<String>) -> Result<Vec<String>, String> {
 
 /// Adds time to the script. A final `pass` grows, so that an hour takes one line.
 fn extend<S: Playable>(tape: &mut Tape<S>, ms: u64) -> Result<(), String> {
-    let (mut lines, longest) = (tape.lines.clone(), LONGEST_ELAPSE.as_millis() as u64);
+    let mut lines = tape.lines.clone();
+    let longest = LONGEST_ELAPSE.as_millis() as u64;
     let mut ms = ms.clamp(1, longest);
     if let Some(Shape::Pass(earlier)) = lines.last().map(|line| shape::<S>(line))
         && earlier + ms <= longest
@@ -198,7 +200,7 @@ fn extend<S: Playable>(tape: &mut Tape<S>, ms: u64) -> Result<(), String> {
 
 /// Returns the commands up to the current position, between the command line that replays them and their hash.
 fn saved<S: Playable>(tape: &Tape<S>, Setup { protocol, bug, .. }: &Setup) -> String {
-    let variable = bug.as_ref().map(|bug| format!("NETBELT_MUTANT={bug} ")).unwrap_or_default();
+    let variable = bug.as_ref().map_or_default(|bug| format!("NETBELT_MUTANT={bug} "));
     let mut lines = tape.run.played(&tape.lines);
     lines.retain(|line| shape::<S>(line) != Shape::Silent);
     if bug.is_some() {

@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+use netbelt_protocols::bully::Id;
+use netbelt_protocols::tally::Tally;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::trace::event::Flight;
 use serde_json::{Value, json};
 
 use super::playable::{Details, Phrase, Playable, news, routine};
@@ -11,10 +15,6 @@ use crate::raft::script::RaftScript;
 use crate::replica::observe::entry_facts;
 use crate::replica::script::ReplicaScript;
 use crate::script::Nodes;
-use netbelt_protocols::bully::Id;
-use netbelt_protocols::tally::Tally;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::trace::event::Flight;
 
 const YES: (&str, &str) = ("✓", "yes");
 const NO: (&str, &str) = ("−", "no");

@@ -3,13 +3,14 @@
 //! A long line is played as several short lines that cause the same events. A position counts ticks: a millisecond of `pass`, a tenth of a
 //! second of `elapse` or `run`, one round of deliveries, or any other line that acts.
 
+use netbelt_wire::trace::event::What;
+
 use super::playable::{Playable, Tick};
 use super::story::{Interest, Story};
 use super::timers;
 use super::words::node_number;
 use crate::script::{DELIVERY_INTERVAL, Script, Stop, milliseconds, split};
 use crate::trace::Keep;
-use netbelt_wire::trace::event::What;
 
 const INTERVAL_MS: u64 = DELIVERY_INTERVAL.as_millis() as u64;
 /// The comment that ends the preparation in a tutorial's script.
@@ -89,7 +90,9 @@ impl<S: Playable> Run<S> {
     }
 
     pub(super) fn fork(&self) -> Self {
-        let (story, violation, unmet) = (self.story.clone(), self.violation.clone(), self.unmet.clone());
+        let story = self.story.clone();
+        let violation = self.violation.clone();
+        let unmet = self.unmet.clone();
         Self { script: self.script.fork(), story, expired: self.expired.clone(), place: self.place, violation, unmet }
     }
 
@@ -101,7 +104,7 @@ impl<S: Playable> Run<S> {
     pub(super) fn fits(&self, old: &[String], new: &[String], same: usize) -> bool {
         let is_in_pass =
             matches!((self.shape(old), self.shape(new)), (Shape::Pass(_), Shape::Pass(ms)) if self.place.ms <= ms);
-        self.place.line <= same || self.place.line == same + 1 && is_in_pass
+        self.place.line <= same || (self.place.line == same + 1 && is_in_pass)
     }
 
     fn is_line_done(&self, lines: &[String]) -> bool {
@@ -113,7 +116,7 @@ impl<S: Playable> Run<S> {
     }
 
     pub(super) fn is_at_end(&self, lines: &[String]) -> bool {
-        self.violation.is_some() || self.place.line == lines.len() && self.is_line_done(lines)
+        self.violation.is_some() || (self.place.line == lines.len() && self.is_line_done(lines))
     }
 
     /// Returns the remaining milliseconds if the next tick belongs to a `pass`.
@@ -189,7 +192,8 @@ impl<S: Playable> Run<S> {
         if self.is_line_done(lines) {
             self.place = Place { line: self.place.line + 1, ms: 0, delivered: 0, ..self.place };
         }
-        let (line, shape) = (&lines[self.place.line - 1], self.shape(lines));
+        let line = &lines[self.place.line - 1];
+        let shape = self.shape(lines);
         let (text, ticks) = self.next_piece(shape, max).unwrap_or_else(|| (line.clone(), 1));
         let deadlines = timers::deadlines(self.script.nodes());
         let answers = self.execute(&text)?;
@@ -220,7 +224,8 @@ impl<S: Playable> Run<S> {
 
     /// Returns the next part of a long line with its ticks, and counts it as played.
     fn next_piece(&mut self, shape: Shape<'_>, max: u64) -> Option<(String, u64)> {
-        let (nodes, place) = (self.script.nodes(), &mut self.place);
+        let nodes = self.script.nodes();
+        let place = &mut self.place;
         let (ms, node) = match shape {
             Shape::Pass(ms) => {
                 let quiet = nodes.until_event().map_or(ms, |wait| wait.as_nanos().div_ceil(1_000_000) as u64);
@@ -237,12 +242,14 @@ impl<S: Playable> Run<S> {
             Shape::Elapse(ms, node) => (ms, node),
         };
         let part = INTERVAL_MS.min(ms - place.ms);
-        (place.ms, place.delivered) = (place.ms + part, 0);
+        place.ms += part;
+        place.delivered = 0;
         Some((format!("elapse {part} {node}"), 1))
     }
 
     fn execute(&mut self, text: &str) -> Result<Vec<serde_json::Value>, String> {
-        let (number, mut answers) = (self.place.line, Vec::new());
+        let number = self.place.line;
+        let mut answers = Vec::new();
         match self.script.run_line(number, text, &mut answers) {
             Ok(()) => {}
             Err(Stop::Mistake(what)) => return Err(format!("Line {number} of the script: {what}.")),

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use netbelt_wire::trace::event::{Flight, Loss, Moment, What};
+use netbelt_wire::trace::facts::{Facts, Label, Look};
+
 use super::clients::Clients;
 use super::playable::{Phrase, Playable, Sentences, Tick};
 use super::protocols::LIFE;
 use super::words::{names, node_number, plain, subject};
 use crate::script::Nodes;
-use netbelt_wire::trace::event::{Flight, Loss, Moment, What};
-use netbelt_wire::trace::facts::{Facts, Label, Look};
 
 /// Maximum number of sentences, or of lost messages, in one list.
 const MAX_ITEMS: usize = 40;
@@ -59,11 +60,13 @@ impl<S: Playable> Story<S> {
         if news.is_empty() && routine.is_empty() {
             return Interest::Nothing;
         }
-        if news.is_empty() || news == self.news && matches!(tick.command, "pass" | "elapse" | "next") {
+        if news.is_empty() || (news == self.news && matches!(tick.command, "pass" | "elapse" | "next")) {
             return Interest::Routine;
         }
         news.truncate(MAX_ITEMS);
-        news.iter().for_each(|text| self.history.push_front((nodes.time_ms(), text.clone())));
+        for text in &news {
+            self.history.push_front((nodes.time_ms(), text.clone()));
+        }
         self.history.truncate(MAX_ITEMS);
         self.news = news;
         Interest::News
@@ -91,7 +94,8 @@ impl<S: Playable> Story<S> {
         let mut news = Vec::from_iter(command(tick));
         let usual =
             if matches!(tick.command, "pass" | "elapse" | "fire" | "resume") { Cause::Timer } else { Cause::Command };
-        let (mut sent, mut routine) = (Vec::new(), Vec::new());
+        let mut sent = Vec::new();
+        let mut routine = Vec::new();
         for step in tick.moments.chunk_by(|one, next| one.step == next.step) {
             if let [Moment { what: What::Delivered(message), .. }, effects @ ..] = step
                 && effects.iter().all(|effect| matches!(&effect.what, What::Sent(reply) if reply.label.kind == "alive"))
@@ -150,7 +154,8 @@ impl<S: Playable> Story<S> {
                 let ballot =
                     (tally.is_pre_vote == is_pre_vote).then_some(if is_pre_vote { "pre-votes" } else { "votes" })?;
                 let all = S::voters(nodes, *to);
-                let (count, majority) = (tally.voters.len(), all / 2 + 1);
+                let count = tally.voters.len();
+                let majority = all / 2 + 1;
                 let next = if count < majority {
                     format!("needs {majority}")
                 } else {
@@ -183,7 +188,8 @@ impl<S: Playable> Story<S> {
             }
             "commit" => S::COMMITS.map(|_| format!("marks its log as committed up to entry {}", facts["commit"])),
             "log" => {
-                let (keep, entries) = (facts["keep"].as_u64()?, facts["entries"].as_array()?);
+                let keep = facts["keep"].as_u64()?;
+                let entries = facts["entries"].as_array()?;
                 let write = entries.iter().rfind(|entry| entry["kind"] == "command");
                 if self.logs.insert(node, keep + entries.len() as u64) > Some(keep) {
                     return Some(format!(
@@ -282,7 +288,8 @@ fn role(before: &Facts, after: &Facts, is_pre_vote: bool, cause: Cause<'_>) -> O
 /// Returns the sentence about a fault.
 pub(super) fn command(tick: &Tick<'_>) -> Option<String> {
     let numbers = || tick.arguments.split_whitespace().filter_map(node_number);
-    let (first, second) = (numbers().next().unwrap_or(0), numbers().nth(1).unwrap_or(0));
+    let first = numbers().next().unwrap_or(0);
+    let second = numbers().nth(1).unwrap_or(0);
     Some(match tick.command {
         _ if tick.is_refused() => return None,
         "nodes" => "The nodes start with empty disks, and wait for a leader.".to_owned(),
@@ -308,7 +315,8 @@ pub(super) fn command(tick: &Tick<'_>) -> Option<String> {
 
 /// Returns the sentence about a message.
 pub(super) fn sending(from: usize, phrase: Phrase, label: &Label, to: impl IntoIterator<Item = usize>) -> String {
-    let (mut text, to) = (format!("n{from} "), names(to));
+    let mut text = format!("n{from} ");
+    let to = names(to);
     for (place, part) in phrase.text.split(['{', '}']).enumerate() {
         match part {
             _ if place % 2 == 0 => text += part,

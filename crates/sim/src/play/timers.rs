@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use netbelt_wire::time::Time;
+use netbelt_wire::trace::event::What;
+
 use super::playable::{Playable, Tick};
 use super::words::node_number;
 use crate::script::{Nodes, split};
-use netbelt_wire::time::Time;
-use netbelt_wire::trace::event::What;
 
 /// Length of a timer that a script lets run out first, relative to the shortest other timer.
 const HEAD_START: f64 = 0.6;
@@ -26,7 +27,10 @@ pub(super) fn remaining<S: Playable>(nodes: &Nodes<S>, node: usize) -> Option<Du
 
 /// Returns the node whose election timer this command fires.
 pub(super) fn fired<S: Playable>(command: &str, arguments: &str) -> Option<usize> {
-    let (node, timer) = split(arguments).filter(|_| command == "fire")?;
+    let (node, timer) = split(arguments)?;
+    if command != "fire" {
+        return None;
+    }
     (timer.trim() == S::TIMER?.0).then(|| node_number(node))?
 }
 
@@ -36,7 +40,7 @@ pub(super) fn expired<S: Playable>(nodes: &Nodes<S>, deadlines: &[(usize, Time)]
         |node| tick.moments.iter().any(|one| matches!(&one.what, What::Delivered(message) if message.to == node));
     let is_due =
         |(node, at): &&(usize, Time)| *at <= nodes.node(*node).now && !nodes.is_paused(*node) && !has_received(*node);
-    let fired = fired::<S>(tick.command, tick.arguments).filter(|_| !tick.is_refused());
+    let fired = if tick.is_refused() { None } else { fired::<S>(tick.command, tick.arguments) };
     deadlines.iter().filter(is_due).map(|(node, _)| *node).chain(fired).collect()
 }
 

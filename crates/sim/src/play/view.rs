@@ -1,5 +1,6 @@
 //! Describes a position for the page. Each button comes with the script lines that it adds.
 
+use netbelt_wire::trace::event::Flight;
 use serde_json::{Value, json};
 
 use super::goal::Rules;
@@ -11,7 +12,6 @@ use super::timers;
 use super::verdict::alerts;
 use super::words::{names, plain};
 use crate::script::Nodes;
-use netbelt_wire::trace::event::Flight;
 
 /// The page shows the newest entries of each log, and the oldest messages.
 const MAX_ENTRIES: usize = 30;
@@ -22,7 +22,8 @@ const DELAY: u32 = 4;
 
 /// `rules` is `None` outside of the course.
 pub(super) fn view<S: Playable>(Tape { lines, run, .. }: &Tape<S>, rules: Option<Rules>) -> Value {
-    let (nodes, story) = (run.script.nodes(), &run.story);
+    let nodes = run.script.nodes();
+    let story = &run.story;
     let is_course = rules.is_some();
     let rules = rules.unwrap_or(Rules { buttons: S::BUTTONS, goal: None });
     let all = nodes.numbers();
@@ -71,8 +72,10 @@ fn buttons<'a>(rules: Rules, id: u64, all: impl IntoIterator<Item = ((&'a str, &
 }
 
 fn node<S: Playable>(nodes: &Nodes<S>, id: usize, timer: Option<f64>, rules: Rules) -> Value {
-    let (state, node) = (Value::from(S::state(nodes, id)), nodes.node(id));
-    let (is_up, is_paused) = (node.up.is_some(), nodes.is_paused(id));
+    let state = Value::from(S::state(nodes, id));
+    let node = nodes.node(id);
+    let is_up = node.up.is_some();
+    let is_paused = nodes.is_paused(id);
     let fire = format!("fire N {}", S::TIMER.unwrap_or_default().0);
     let faults = [
         (if is_up { ("Crash", "crash N") } else { ("Restart", "restart N") }, true),
@@ -153,7 +156,8 @@ fn link<S: Playable>(nodes: &Nodes<S>, a: usize, b: usize, rules: Rules) -> Valu
 }
 
 fn message<S: Playable>(nodes: &Nodes<S>, flight: &Flight, share: f64, rules: Rules) -> Value {
-    let (Flight { id, from, to, label }, phrase) = (flight, S::phrase(nodes, flight));
+    let Flight { id, from, to, label } = flight;
+    let phrase = S::phrase(nodes, flight);
     let delay = format!("delay N {}", (S::LATENCY * DELAY).as_millis());
     let fields = || label.facts.iter().map(|(name, value)| (name.replace('_', " "), field(value))).collect();
     json!({

@@ -103,7 +103,8 @@ impl Checker {
 
     /// Checks the entries that a node has committed since the last call. The node must have no pending disk writes.
     pub(super) fn on_commit(&mut self, node: NodeId, raft: &Raft) -> Result<(), String> {
-        let (base, through) = (raft.log().base(), raft.commit_index());
+        let base = raft.log().base();
+        let through = raft.commit_index();
         let from = self.compared.insert(node, through).unwrap_or_default();
         if through < from {
             return Err(format!("commit never goes back: {node} had committed {from:?}, and now only {through:?}"));
@@ -217,10 +218,11 @@ impl LogPositions {
 mod tests {
     use std::time::Duration;
 
-    use super::*;
     use netbelt_protocols::protocol::{Effect, Effects, Input, Protocol};
     use netbelt_protocols::raft::{Checkpoint, Config, Configuration, HardState, Payload};
     use netbelt_wire::time::Time;
+
+    use super::*;
 
     fn n(number: usize) -> NodeId {
         NodeId::numbered(number)

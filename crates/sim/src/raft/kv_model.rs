@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use netbelt_protocols::kv::command::{Condition, Operation, Outcome};
 
 use crate::history::{self, Span, Verdict};
-use netbelt_protocols::kv::command::{Condition, Operation, Outcome};
 
 /// A client operation on one key, with its result if the client received one.
 #[derive(Clone, Debug)]

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use netbelt_protocols::raft::{Change, RoleName};
+use netbelt_protocols::replicated::{Administration, Answer, RequestError, RequestId};
+use netbelt_wire::node_id::NodeId;
 use rand_chacha::rand_core::Rng;
 
 use super::load::{Load, Node};
 use super::seats::Seats;
 use crate::faults::{Kind, Schedule, pick};
 use crate::world::World;
-use netbelt_protocols::raft::{Change, RoleName};
-use netbelt_protocols::replicated::{Administration, Answer, RequestError, RequestId};
-use netbelt_wire::node_id::NodeId;
 
 /// Maximum number of nodes in a run, including removed nodes.
 const MAX_NODES: usize = 15;

@@ -79,7 +79,8 @@ struct Settings {
 
 impl Settings {
     fn draw(seed: u64, plan: &Plan) -> Self {
-        let (rng, mut network) = (&mut ChaCha8Rng::seed_from_u64(seed), Network::draw(seed));
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let mut network = Network::draw(seed);
         network.silence *= plan.has(Network::SILENCE).into();
         Self {
             seed: rng.next_u64(),
@@ -165,7 +166,9 @@ impl Progress {
         world.set_network(settings.network);
         if !settings.sync.is_zero() {
             world.count(Kind::Disk);
-            (1..=plan.nodes + 1).for_each(|node| world.set_disk(NodeId::numbered(node), settings.sync..=settings.sync));
+            for node in 1..=plan.nodes + 1 {
+                world.set_disk(NodeId::numbered(node), settings.sync..=settings.sync);
+            }
         }
         Self {
             settings,
@@ -187,12 +190,15 @@ impl Progress {
         self.run_until(|run| Ok(run.world.now() >= Time::ZERO + WARM_UP))?;
         self.wait_for("no leader after the warm-up", self.failover_time(), |run| run.leader().is_some())?;
         let raft = self.leader().expect("a node leads");
-        let (leader, term) = (raft.config().id, raft.hard_state().current_term);
+        let leader = raft.config().id;
+        let term = raft.hard_state().current_term;
         (self.term, self.servers) = (Some(term), self.world.peers().to_vec());
 
         let follower = self.servers.iter().copied().find(|node| *node != leader);
-        let straggler = follower.filter(|_| self.settings.has_straggler);
-        straggler.into_iter().for_each(|node| self.crash(node));
+        let straggler = if self.settings.has_straggler { follower } else { None };
+        if let Some(node) = straggler {
+            self.crash(node);
+        }
         let end = self.world.now() + plan.faults_for;
         self.run_until(|run| Ok(run.world.now() >= end && run.figures.writes > FIRST_WRITES))?;
 
@@ -219,9 +225,11 @@ impl Progress {
     }
 
     fn catch_up(&mut self, leader: NodeId, member: NodeId) -> Result<(), String> {
-        let (network, began) = (self.settings.network, self.world.now());
+        let network = self.settings.network;
+        let began = self.world.now();
         let stored = self.node(leader).state().snapshot_bytes() as usize;
-        let (written, received) = (self.stored_bytes, self.world.bytes_received(member));
+        let written = self.stored_bytes;
+        let received = self.world.bytes_received(member);
         let needed = |run: &Self| stored + run.written_bytes - written;
         let received = |run: &Self| run.world.bytes_received(member) - received;
         let is_done = |run: &Self| {
@@ -231,7 +239,9 @@ impl Progress {
                 && run.node(member).raft().last_applied() >= raft.commit_index()
         };
         let check = |run: &Self, allowance: Duration| {
-            let (took, needed, received) = (run.world.now().since(began), needed(run), received(run));
+            let took = run.world.now().since(began);
+            let needed = needed(run);
+            let received = received(run);
             // A chunk is sent again if its acknowledgement is lost, and a returning follower may reject an append.
             if received > needed + needed / 10 + LARGEST * (1 + usize::from(run.settings.has_straggler)) {
                 return Err(format!("progress: {member} has received {received} bytes to catch up with {needed}"));
@@ -267,7 +277,8 @@ impl Progress {
         self.crash(leader);
         let crashed = self.world.now();
         self.wait_for("no new leader after a crash", limit, |run| run.leader().is_some())?;
-        let (took, writes) = (self.world.now().since(crashed), self.figures.writes);
+        let took = self.world.now().since(crashed);
+        let writes = self.figures.writes;
         self.servers = self.leader().map(|raft| raft.config().id).into_iter().collect();
         self.run_until(|run| Ok(run.figures.writes > writes))?;
         Ok(took)
@@ -340,7 +351,9 @@ impl Progress {
             self.send_requests();
             let end = self.world.now() + TICK;
             while self.world.advance(end) {
-                self.world.take_occurrences().into_iter().try_for_each(|occurrence| self.on_occurrence(occurrence))?;
+                for occurrence in self.world.take_occurrences() {
+                    self.on_occurrence(occurrence)?;
+                }
             }
         }
         Ok(())
@@ -349,11 +362,14 @@ impl Progress {
     fn send_requests(&mut self) {
         let now = self.world.now();
         let is_due = |client: &Client| !self.servers.is_empty() && client.pending.is_none() && client.next_at <= now;
-        let (writes, reads) = (is_due(&self.writer), is_due(&self.reader));
+        let writes = is_due(&self.writer);
+        let reads = is_due(&self.reader);
         if writes {
-            let (number, node) = (self.figures.writes, pick(self.world.rng(), &self.servers));
+            let number = self.figures.writes;
+            let node = pick(self.world.rng(), &self.servers);
             let size = if number < FIRST_WRITES { LARGEST } else { pick(self.world.rng(), &SIZES) };
-            let (key, value) = (format!("{size}/{}", number % FIRST_WRITES).into(), vec![b'v'; size].into());
+            let key = format!("{size}/{}", number % FIRST_WRITES).into();
+            let value = vec![b'v'; size].into();
             let write = SessionRequest::once(Operation::Set { key, value, condition: None }).encode();
             let pause = (4 * self.settings.network.transmission_time(size))
                 .max(Duration::from_secs(size as u64) / MAX_WRITE_RATE);
@@ -387,7 +403,8 @@ impl Progress {
             Occurrence::Emitted { node, event: Event::Answered { id, answer } } => {
                 answer.map_err(|error| format!("progress: at {now:?}, {node} answers {id:?} with {error:?}"))?;
                 if self.writer.pending.take_if(|pending| *pending == id).is_some() {
-                    (self.figures.writes, self.stored_bytes) = (self.figures.writes + 1, self.written_bytes);
+                    self.figures.writes += 1;
+                    self.stored_bytes = self.written_bytes;
                 }
                 self.figures.reads += usize::from(self.reader.pending.take_if(|pending| *pending == id).is_some());
                 Ok(())

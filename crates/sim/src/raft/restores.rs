@@ -12,6 +12,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_protocols::kv::command::{Operation, SessionRequest};
+use netbelt_protocols::kv::request::{Read, Reply};
+use netbelt_protocols::kv::{KeyValue, StoreNode};
+use netbelt_protocols::raft::{self, Record, Term};
+use netbelt_protocols::replicated::{Answer, Ask, Command, Event, RequestId};
+use netbelt_wire::node_id::NodeId;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
@@ -19,12 +25,6 @@ use super::cluster::RECOVERY;
 use crate::faults::{Faults, draw_within, pick};
 use crate::trace::Keep;
 use crate::world::{Occurrence, World};
-use netbelt_protocols::kv::command::{Operation, SessionRequest};
-use netbelt_protocols::kv::request::{Read, Reply};
-use netbelt_protocols::kv::{KeyValue, StoreNode};
-use netbelt_protocols::raft::{self, Record, Term};
-use netbelt_protocols::replicated::{Answer, Ask, Command, Event, RequestId};
-use netbelt_wire::node_id::NodeId;
 
 /// The seconds that a restore takes. They exceed the number of elections before it.
 const RESTORE_SECONDS: u64 = 60;
@@ -123,7 +123,9 @@ impl Run {
             self.world.restore(*node, records.clone());
         }
         self.world.take_occurrences();
-        (self.pending, self.acknowledged, self.reads) = (BTreeMap::new(), None, 0);
+        self.pending = BTreeMap::new();
+        self.acknowledged = None;
+        self.reads = 0;
         self.world.set_faults(Faults { loss: (self.rng.next_u64() % 200_000) as u32, ..Faults::none() });
         while !disks.is_empty() {
             // The oldest snapshot is the most dangerous start.
@@ -148,7 +150,8 @@ impl Run {
         self.run_for(RECOVERY..=RECOVERY)?;
         self.readers.clear();
         self.run_for(CLIENT_TIMEOUT..=CLIENT_TIMEOUT)?;
-        let (serving, contradicted) = (self.readers.len(), self.contradicted());
+        let serving = self.readers.len();
+        let contradicted = self.contradicted();
         if serving + contradicted != self.nodes.len() || serving <= contradicted {
             return Err(format!("{:?} serve reads, and {contradicted} nodes have stopped", self.readers));
         }
@@ -181,7 +184,8 @@ impl Run {
             }
         }
         if self.rng.next_u64().is_multiple_of(2) {
-            let (node, key) = (pick(&mut self.rng, &self.nodes), Bytes::from(format!("k{}", self.requests)));
+            let node = pick(&mut self.rng, &self.nodes);
+            let key = Bytes::from(format!("k{}", self.requests));
             let set = Operation::Set { key: key.clone(), value: Bytes::new(), condition: None };
             self.send(node, Ask::Write(SessionRequest::once(set).encode()), Pending::Write(key));
         }

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use netbelt_protocols::raft::{Change, Configuration, Seat};
+use netbelt_wire::node_id::NodeId;
 use rand_chacha::rand_core::Rng;
 
 use super::load::{Load, Node};
 use crate::faults::pick;
 use crate::world::World;
-use netbelt_protocols::raft::{Change, Configuration, Seat};
-use netbelt_wire::node_id::NodeId;
 
 /// The numbers of the learners that reserve a seat exceed those of all nodes.
 const FIRST_NUMBER: usize = 1000;

@@ -53,7 +53,8 @@ pub struct Failed {
 /// Fails unless every output, reply and final snapshot equals that of one machine that applies the committed commands without ever being
 /// restored. This finds an incomplete `snapshot` or `restore`, a nondeterministic method and a panic, but not a wrong rule in `apply`.
 pub fn simulate<W: Workload>(seeds: Range<u64>) -> Result<Figures, Failed> {
-    let (plan, mut sum) = (Plan { keep: Keep::Nothing, ..Plan::default() }, Figures::default());
+    let plan = Plan { keep: Keep::Nothing, ..Plan::default() };
+    let mut sum = Figures::default();
     for seed in seeds {
         sum +=
             run::<Replicas<Users<W>>>(seed, &plan).map_err(|violation| Failed { seed, what: violation.what })?.figures;
@@ -134,7 +135,9 @@ impl<W: Workload> Load for Users<W> {
             return;
         }
         self.next_at = called + draw_within(world.rng(), &(Duration::from_millis(1)..=Duration::from_millis(40)));
-        let (id, peers, random) = (RequestId(*next_request), world.peers().to_vec(), world.rng().next_u64());
+        let id = RequestId(*next_request);
+        let peers = world.peers().to_vec();
+        let random = world.rng().next_u64();
         *next_request += 1;
         let request = match world.rng().next_u64() % 2 {
             0 => Request::Command(write::<W>(random, *next_request)),
@@ -173,7 +176,8 @@ impl<W: Workload> Load for Users<W> {
 
     /// The log orders the commands. A query may see each state that follows all commands which had returned when it was called.
     fn check_end(&self, world: &World<Node<Self>>, log: impl FnOnce() -> Vec<Entry>) -> Result<(), String> {
-        let (mut commands, mut queries) = (BTreeMap::<Bytes, _>::new(), Vec::new());
+        let mut commands = BTreeMap::<Bytes, _>::new();
+        let mut queries = Vec::new();
         for call in self.calls.values() {
             match (&call.request, &call.returned) {
                 (Request::Command(command), _) => drop(commands.insert(command.clone().into(), call)),
@@ -183,7 +187,9 @@ impl<W: Workload> Load for Users<W> {
                 (Request::Query(_), None) => {}
             }
         }
-        let (log, mut model, mut applied) = (log(), InJson::<W>::default(), BTreeSet::new());
+        let log = log();
+        let mut model = InJson::<W>::default();
+        let mut applied = BTreeSet::new();
         let call_of =
             |entry: &Entry| if let Payload::Command(bytes) = &entry.payload { commands.get(bytes) } else { None };
         // For each entry, the first time at which it or a later one was answered. The state before it is stale from then on.
@@ -194,7 +200,8 @@ impl<W: Workload> Load for Users<W> {
         let state = |state: &InJson<W>| serde_json::to_value(state.machine().snapshot()).unwrap_or_default();
         let unexplained = |reply: &Value| Err(format!("a query returned {reply}, which no state at its time explains"));
         for (entry, stale_from) in log.iter().zip(stale_from) {
-            let (index, call) = (entry.position.index, call_of(entry));
+            let index = entry.position.index;
+            let call = call_of(entry);
             if let Payload::Command(bytes) = &entry.payload {
                 let is_seen = |query, reply: &Value| value_in(model.read(query)).as_ref() == Ok(reply);
                 queries.retain(|(query, asked, _, reply)| {
@@ -221,7 +228,9 @@ impl<W: Workload> Load for Users<W> {
                 }
             }
             for node in world.machines().filter(|node| node.raft().last_applied() == index) {
-                let (id, own, expected) = (node.raft().config().id, state(node.application()), state(&model));
+                let id = node.raft().config().id;
+                let own = state(node.application());
+                let expected = state(&model);
                 if own != expected {
                     return Err(format!(
                         "the snapshot of {id} is {own}, but {expected} on a machine that was never restored"

@@ -11,13 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{Rng, SeedableRng};
-
-use super::cluster::RECOVERY;
-use crate::faults::{Faults, draw_within, pick};
-use crate::trace::Keep;
-use crate::world::{Occurrence, World};
 use netbelt_protocols::founding::{self, Introduction, Verdict};
 use netbelt_protocols::kv::command::{Operation, SessionRequest};
 use netbelt_protocols::kv::request::{Read, Reply};
@@ -26,6 +19,13 @@ use netbelt_protocols::raft::{self};
 use netbelt_protocols::replicated::{Answer, Ask, Command, Event, RequestError, RequestId};
 use netbelt_wire::node_id::NodeId;
 use netbelt_wire::time::Time;
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
+
+use super::cluster::RECOVERY;
+use crate::faults::{Faults, draw_within, pick};
+use crate::trace::Keep;
+use crate::world::{Occurrence, World};
 
 /// Interval between rounds of handshakes and client requests.
 const TICK: Duration = Duration::from_millis(20);
@@ -153,7 +153,8 @@ impl Run {
                 return Err(format!("{whole:?} are a majority, but only {:?} have served a write", self.served));
             }
             for node in &whole {
-                let (id, key) = (self.next_request(), Bytes::from(format!("probe of {node}")));
+                let id = self.next_request();
+                let key = Bytes::from(format!("probe of {node}"));
                 self.probes.insert(id, *node);
                 self.send_request(*node, id, write(&key));
             }
@@ -229,7 +230,7 @@ impl Run {
             1 => Some(to),
             _ => None,
         };
-        if let Some(node) = died.filter(|_| was_new) {
+        if was_new && let Some(node) = died {
             self.world.crash(node);
             self.world.restart(node);
             return;

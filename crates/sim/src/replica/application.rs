@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use netbelt_protocols::replica::{Command, Position, Rejected, Replica};
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 use rand_chacha::rand_core::Rng;
 
 use super::ledger::Ledger;
 use crate::faults::draw_within;
 use crate::world::World;
-use netbelt_protocols::replica::{Command, Position, Rejected, Replica};
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 /// Time needed to save rolled-back writes durably in a file.
 const SAVE_LATENCY: std::ops::RangeInclusive<Duration> = Duration::ZERO..=Duration::from_millis(40);
@@ -66,7 +66,9 @@ impl Applications {
 }
 
 fn keep(ledger: &mut Ledger, rejected: &Rejected) {
-    rejected.writes.iter().for_each(|write| ledger.reject(write.position));
+    for write in &rejected.writes {
+        ledger.reject(write.position);
+    }
 }
 
 /// A rollback can undo entries that are already in the node's snapshot. Returns the positions of these entries, newest first. `fork` is the

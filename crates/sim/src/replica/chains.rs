@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-
 use netbelt_protocols::kv::command::{Operation, SessionRequest};
 use netbelt_protocols::replica::{Entry, Epoch, Offset, Payload, Position, Term};
 

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-
-use super::chains::{Chains, Write};
-use super::disks::Disk;
 use netbelt_protocols::replica::{
     Config, Epoch, Event, Offset, Position, Promise, Record, Replica, Replication, RoleName, Rule, Term,
 };
 use netbelt_wire::node_id::NodeId;
 use netbelt_wire::time::Time;
+
+use super::chains::{Chains, Write};
+use super::disks::Disk;
 
 /// The guarantees that follow from the election rule and the replication mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -89,7 +89,7 @@ impl Checker {
         let has = |disk: &Disk| self.chains.holds(disk.log.last(), entry);
         let had = |id: &NodeId| self.reached.get(&(*id, entry.epoch)).is_some_and(|last| entry.offset <= *last);
         // Former copies count because, without voting, a second leader may overwrite an entry before its acknowledgement arrives.
-        let counts = |(id, disk): &(&NodeId, &Disk)| has(disk) || !self.guarantees.is_lossless && had(id);
+        let counts = |(id, disk): &(&NodeId, &Disk)| has(disk) || (!self.guarantees.is_lossless && had(id));
         self.disks.iter().filter(counts).map(|(id, _)| *id).collect()
     }
 
@@ -119,8 +119,9 @@ impl Checker {
         let Some(machine) = machine else { return Ok(()) };
         let disk = self.disks.entry(node).or_default();
         // A node may start with a higher term than its disk holds, because a node without peers elects itself as soon as it starts.
-        let (now, before) = (machine.promise(), disk.promise);
-        if now.term < before.term || now.term == before.term && now.to != before.to {
+        let now = machine.promise();
+        let before = disk.promise;
+        if now.term < before.term || (now.term == before.term && now.to != before.to) {
             return Err(format!(
                 "durability: {node} has the promise {before:?} on its disk, but restarts with {now:?}"
             ));
@@ -156,12 +157,14 @@ impl Checker {
 
     /// Checks the vote, the applied offset and the commit offset of a node that has no pending disk writes.
     pub(super) fn on_settled(&mut self, now: Time, node: NodeId, machine: &Replica) -> Result<(), String> {
-        let (used, stored) = (machine.promise(), self.disks.entry(node).or_default().promise);
+        let used = machine.promise();
+        let stored = self.disks.entry(node).or_default().promise;
         if used != stored {
             return Err(format!("durability: {node} works with the promise {used:?}, but its disk has {stored:?}"));
         }
         let before = self.last_checks.entry(node).or_default();
-        let (commit, applied) = (machine.commit(), machine.applied());
+        let commit = machine.commit();
+        let applied = machine.applied();
         if before.decreased_at.is_some_and(|since| since < now) {
             return Err(format!(
                 "state never goes back: {node} went back to offset {applied:?} without a rollback or a full copy"
@@ -171,7 +174,8 @@ impl Checker {
             before.decreased_at = Some(now);
         }
         let from = before.commit;
-        (before.commit, before.applied) = (commit, applied);
+        before.commit = commit;
+        before.applied = applied;
         if !self.guarantees.is_lossless || commit == from {
             return Ok(());
         }
@@ -215,7 +219,8 @@ impl Checker {
 
     /// Checks an entry that the leader acknowledges. The entry must be on as many disks as the replication mode requires.
     pub(super) fn check_copies(&self, node: NodeId, machine: &Replica, entry: Position) -> Result<(), String> {
-        let (config, holders) = (machine.config(), self.holders(entry));
+        let config = machine.config();
+        let holders = self.holders(entry);
         let needed = match config.replication {
             Replication::Async => 1,
             Replication::SemiSync => config.followers_per_write() + 1,
@@ -227,7 +232,7 @@ impl Checker {
                  own included"
             ));
         }
-        let in_sync = self.disks.get(&node).map(|disk| disk.log.in_sync()).unwrap_or_default();
+        let in_sync = self.disks.get(&node).map_or_default(|disk| disk.log.in_sync());
         if config.replication == Replication::Sync && !in_sync.is_subset(&holders) {
             return Err(format!(
                 "in-sync set: {node} acknowledges {entry:?}, but only {holders:?} have it, and not all of {in_sync:?}"
@@ -286,7 +291,8 @@ impl Checker {
         match event {
             Event::Cut { .. } | Event::Resync { done: true, .. } => {
                 let seen = self.last_checks.entry(node).or_default();
-                (seen.applied, seen.decreased_at) = (Offset(0), None);
+                seen.applied = Offset(0);
+                seen.decreased_at = None;
                 Ok(())
             }
             Event::Differs { at, own, leader } => Err(format!(

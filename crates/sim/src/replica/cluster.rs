@@ -28,6 +28,14 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_protocols::kv::command::Operation;
+use netbelt_protocols::replica::{
+    Answer, Ask, Command, Config, Event, Offset, Position, Rejected, Replica, Replication, RequestError, RequestId,
+    RoleName, Rule, Scaling, Term,
+};
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::quorum::majority;
+use netbelt_wire::time::Time;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 use serde::Serialize;
@@ -42,14 +50,6 @@ use crate::faults::{Kind, draw_rate, draw_within, percent};
 use crate::firewall::{FIREWALL, Leadership};
 use crate::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::world::{Occurrence, Spawn, World};
-use netbelt_protocols::kv::command::Operation;
-use netbelt_protocols::replica::{
-    Answer, Ask, Command, Config, Event, Offset, Position, Rejected, Replica, Replication, RequestError, RequestId,
-    RoleName, Rule, Scaling, Term,
-};
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::quorum::majority;
-use netbelt_wire::time::Time;
 
 /// After the faults end, every node must serve a new write within this time. The value is ten times the longest election timeout.
 pub const RECOVERY: Duration = Duration::from_secs(3);
@@ -161,7 +161,8 @@ impl Scenario for Cluster {
         let peers: Vec<_> = (1..=plan.nodes).map(NodeId::numbered).collect();
         let config = draw_config(rng, plan, &peers);
         let mut draws = Draws::new(rng, plan);
-        let (quiet, unnamed) = (rng.next_u64().is_multiple_of(3), rng.next_u64().is_multiple_of(8));
+        let quiet = rng.next_u64().is_multiple_of(3);
+        let unnamed = rng.next_u64().is_multiple_of(8);
         let only_crashes = quiet && config.rule != Rule::Vote && plan.faults.is_none();
         if only_crashes {
             draws.faults = draws.faults.only(|kind| matches!(kind, Kind::Crash | Kind::Dup));
@@ -208,7 +209,9 @@ impl Scenario for Cluster {
     }
 
     fn spawn(&self) -> Spawn<Replica> {
-        let (config, all, unnamed) = (self.config.clone(), self.peers.clone(), self.unnamed);
+        let config = self.config.clone();
+        let all = self.peers.clone();
+        let unnamed = self.unnamed;
         Box::new(move |id, seed, records| {
             let mut config = Config { id, seed, ..config.clone() };
             if unnamed {
@@ -328,7 +331,8 @@ impl Scenario for Cluster {
     }
 
     fn begin_firewall(&mut self, _: &World<Replica>) -> bool {
-        (self.only_crashes, self.probe_at) = (false, None);
+        self.only_crashes = false;
+        self.probe_at = None;
         let Config { replication, lag_timeout, min_replicas, .. } = self.config;
         let needed = if replication == Replication::Async && lag_timeout.is_none() { 0 } else { min_replicas };
         self.peers.len() >= 3 && needed + 2 <= self.peers.len()
@@ -445,7 +449,9 @@ impl Cluster {
                 ));
             }
         }
-        replaced.into_iter().for_each(|entry| self.ledger.record_compacted(entry));
+        for entry in replaced {
+            self.ledger.record_compacted(entry);
+        }
         Ok(())
     }
 
@@ -572,7 +578,8 @@ impl Cluster {
     /// Returns the last log position if all nodes follow one leader, have the same log and have applied all of it.
     fn converged_position(&self, world: &World<Replica>) -> Option<Position> {
         let first = world.machine(self.peers[0])?;
-        let (leader, last) = (first.leader()?, first.log().last());
+        let leader = first.leader()?;
+        let last = first.log().last();
         let same = self.peers.iter().all(|node| {
             world.settled_machine(*node).is_some_and(|machine| {
                 machine.leader() == Some(leader)

@@ -87,7 +87,7 @@ impl LogPositions {
 
     /// Returns the latest in-sync set, or an empty set if the log has none.
     pub(super) fn in_sync(&self) -> BTreeSet<NodeId> {
-        self.in_sync.last().map(|(_, nodes)| nodes.clone()).unwrap_or_default()
+        self.in_sync.last().map_or_default(|(_, nodes)| nodes.clone())
     }
 
     /// Truncates the log where the new `entries` start, and appends them. Returns false if they would leave a gap in the log.

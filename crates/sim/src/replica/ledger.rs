@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::chains::Chains;
 use netbelt_protocols::replica::{Epoch, Offset, Position};
 use netbelt_wire::time::Time;
+
+use super::chains::Chains;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ledger {
@@ -111,7 +112,8 @@ impl Ledger {
         for ((epoch, offset), times) in &self.acknowledged {
             if !chains.holds(last, Position { epoch: *epoch, offset: *offset }) {
                 let (first, latest) = lost.entry(*epoch).or_insert((times.acknowledged, times.requested));
-                (*first, *latest) = ((*first).min(times.acknowledged), (*latest).max(times.requested));
+                *first = (*first).min(times.acknowledged);
+                *latest = (*latest).max(times.requested);
             }
         }
         match lost.iter().find(|(_, (first, latest))| latest.since(*first) >= lag_timeout) {

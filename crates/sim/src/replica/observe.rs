@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
-
-use crate::observe::label_in_term;
-use crate::observe::{Observable, encoded_bytes};
 use netbelt_protocols::kv::command::{Operation, SessionRequest};
 use netbelt_protocols::one_way::Pinging;
 use netbelt_protocols::replica::{Append, Body, Chunk, Entry, Message, Payload, Position, Replica};
 use netbelt_wire::node_id::NodeId;
 use netbelt_wire::trace::facts::{Label, Look, facts};
+use serde_json::{Value, json};
+
+use crate::observe::{Observable, encoded_bytes, label_in_term};
 
 /// The message types that a script can name.
 pub(super) const MESSAGE_TYPES: &[&str] = &[
@@ -60,7 +59,8 @@ pub(crate) fn entry_facts(entry: &Entry) -> Value {
         Payload::InSync(_) => "configuration",
         Payload::Begin | Payload::HashDue | Payload::Hash { .. } => "noop",
     };
-    let (index, term) = (entry.position.offset.0, entry.position.epoch.term.0);
+    let index = entry.position.offset.0;
+    let term = entry.position.epoch.term.0;
     json!({ "index": index, "term": term, "data": entry_text(entry), "kind": kind })
 }
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use netbelt_protocols::replica::{Ask, Command, Replica, RequestId};
 use rand_chacha::rand_core::Rng;
 
 use crate::faults::{Kind, Schedule, pick};
 use crate::world::World;
-use netbelt_protocols::replica::{Ask, Command, Replica, RequestId};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -35,7 +35,8 @@ impl Operator {
             return;
         }
         let peers = world.peers().to_vec();
-        let (at, to) = (pick(world.rng(), &peers), pick(world.rng(), &peers));
+        let at = pick(world.rng(), &peers);
+        let to = pick(world.rng(), &peers);
         let leader = world.machine(at).and_then(Replica::leader).unwrap_or(at);
         let (at, ask) = match world.rng().next_u64() % 8 {
             0 => (leader, Ask::StepDown { to: None }),

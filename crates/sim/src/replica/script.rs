@@ -7,13 +7,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde_json::{Value, json};
-
-use super::chains::Write;
-use super::checker::{Checker, Guarantees};
-use super::clients::ask_to_write;
-use super::observe::{MESSAGE_TYPES, entry_facts, entry_text, text};
-use crate::script::{Alarm, Answer, Field, Late, LostWrite, Nodes, Scripted, Words, switch};
 use netbelt_protocols::kv::command::Operation;
 use netbelt_protocols::protocol::Input;
 use netbelt_protocols::replica::{
@@ -23,6 +16,13 @@ use netbelt_protocols::replica::{
 use netbelt_wire::node_id::NodeId;
 use netbelt_wire::time::Time;
 use netbelt_wire::trace::facts::{Facts, Look, facts, object};
+use serde_json::{Value, json};
+
+use super::chains::Write;
+use super::checker::{Checker, Guarantees};
+use super::clients::ask_to_write;
+use super::observe::{MESSAGE_TYPES, entry_facts, entry_text, text};
+use crate::script::{Alarm, Answer, Field, Late, LostWrite, Nodes, Scripted, Words, switch};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -383,7 +383,8 @@ impl Scripted for ReplicaScript {
         }
         let entries: Vec<_> = all[kept..].iter().map(|entry| entry_facts(entry)).collect();
         let keep = base.0 + kept as u64;
-        (*had_first, *had) = (base.next(), all.iter().map(|entry| entry.position).collect());
+        *had_first = base.next();
+        *had = all.iter().map(|entry| entry.position).collect();
         let first = base.next().0;
         Some(Look::new("log", facts([("first", json!(first)), ("keep", json!(keep)), ("entries", json!(entries))])))
     }
@@ -520,7 +521,8 @@ fn lost_write(nodes: &Nodes<ReplicaScript>, Acknowledged { node, entry, write }:
     let on_disk = |node: &usize| script.checker.chains.holds(script.checker.last(ReplicaScript::peer(*node)), *entry);
     let stopped: Vec<_> =
         nodes.numbers().into_iter().filter(|node| nodes.machine(*node).is_none()).filter(on_disk).collect();
-    let (term, offset) = (entry.epoch.term.0, entry.offset.0);
+    let term = entry.epoch.term.0;
+    let offset = entry.offset.0;
     let operation = match write {
         (_, Some(_)) => write_text(write),
         (key, None) => format!("the deletion of {}", String::from_utf8_lossy(key)),

@@ -5,11 +5,12 @@
 
 use std::time::Duration;
 
-use crate::faults::{Kind, draw_within};
-use crate::world::World;
 use netbelt_protocols::replica::{Config, Replica, RoleName};
 use netbelt_wire::node_id::NodeId;
 use netbelt_wire::time::Time;
+
+use crate::faults::{Kind, draw_within};
+use crate::world::World;
 
 pub(super) struct Splits {
     next_at: Time,
@@ -34,7 +35,9 @@ impl Splits {
             return;
         }
         if !self.cut_links.is_empty() {
-            self.cut_links.drain(..).for_each(|(from, to)| world.join(from, to));
+            for (from, to) in self.cut_links.drain(..) {
+                world.join(from, to);
+            }
             self.next_at = world.now() + draw_within(world.rng(), &(self.length..=8 * self.length));
             return;
         }
@@ -46,7 +49,9 @@ impl Splits {
         for &one in minority {
             self.cut_links.extend(majority.iter().flat_map(|&other| [(one, other), (other, one)]));
         }
-        self.cut_links.iter().for_each(|&(from, to)| world.cut(from, to));
+        for &(from, to) in &self.cut_links {
+            world.cut(from, to);
+        }
         world.count(Kind::Partition);
     }
 }

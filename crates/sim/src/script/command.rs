@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use netbelt_protocols::protocol::Protocol;
+
 use super::live::Live;
 use super::nodes::{Alarm, Field, Scripted};
 use super::words::{Link, MOST_NODES, Words};
-use netbelt_protocols::protocol::Protocol;
 
 /// A parsed line of a script.
 pub enum Command<S: Scripted> {

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use netbelt_protocols::protocol::Protocol;
+use netbelt_wire::time::Time;
+use netbelt_wire::trace::event::{Flight, What};
+use netbelt_wire::trace::facts::{Look, facts};
 use serde_json::json;
 
 use super::answer::{Answer, Unmet};
 use super::network::{Cargo, Sent};
 use super::nodes::{Nodes, Scripted};
 use super::words::{Link, Words};
-use netbelt_protocols::protocol::Protocol;
-use netbelt_wire::time::Time;
-use netbelt_wire::trace::event::{Flight, What};
-use netbelt_wire::trace::facts::{Look, facts};
 
 /// Maximum number of messages that wait for a paused node during `pass`. Older ones are lost.
 const MAX_WAITING: usize = 32;

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::words::Link;
-use crate::observe::Observable;
-use crate::trace::Trace;
 use netbelt_wire::time::Time;
 use netbelt_wire::trace::event::{Flight, Loss, What};
 use netbelt_wire::trace::facts::Label;
 use netbelt_wire::trace::json;
+
+use super::words::Link;
+use crate::observe::Observable;
+use crate::trace::Trace;
 
 /// Holds a script's trace and the time for new trace entries. That time changes only when the script advances all nodes' clocks at once.
 #[derive(Clone)]

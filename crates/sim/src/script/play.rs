@@ -1,5 +1,8 @@
 //! Executes a script, one command at a time.
 
+use netbelt_protocols::protocol::Protocol;
+use netbelt_wire::trace::event::{Moment, What};
+
 use super::answer::{Answer, Late, LostWrite, Refusal, Violation};
 use super::command::Command;
 use super::live::Live;
@@ -7,8 +10,6 @@ use super::network::Sent;
 use super::nodes::{Nodes, Scripted, is_of_kind};
 use crate::scenario::catch_panic;
 use crate::trace::Keep;
-use netbelt_protocols::protocol::Protocol;
-use netbelt_wire::trace::event::{Moment, What};
 
 /// `deliver all` reports a livelock after this many messages. Timers do not fire during that command, so correct nodes stop sending long
 /// before this limit.
@@ -96,11 +97,15 @@ impl<S: Scripted> Script<S> {
             Command::Live(ref live) => return self.nodes.obey(live),
             Command::Nodes { count, ref settings } => {
                 let of = |of: Option<usize>| settings.iter().filter(move |(node, _)| *node == of).map(|(_, what)| what);
-                of(None).for_each(|setting| S::set(&mut self.nodes.settings, setting));
+                for setting in of(None) {
+                    S::set(&mut self.nodes.settings, setting);
+                }
                 self.nodes.began = count;
                 for node in 1..=count {
                     let mut settings = self.nodes.settings.clone();
-                    of(Some(node)).for_each(|setting| S::set(&mut settings, setting));
+                    for setting in of(Some(node)) {
+                        S::set(&mut settings, setting);
+                    }
                     self.nodes.insert(node, settings)?;
                 }
             }
@@ -118,7 +123,9 @@ impl<S: Scripted> Script<S> {
                 if state.up.is_some() {
                     return Ok(Answer::not_now(format!("node {node} is already running")));
                 }
-                settings.iter().for_each(|setting| S::set(&mut state.settings, setting));
+                for setting in settings {
+                    S::set(&mut state.settings, setting);
+                }
                 self.nodes.start(node)?;
             }
             Command::Fire(node, alarm) => return self.nodes.fire(node, alarm),

@@ -89,7 +89,7 @@ impl<'a> Words<'a> {
     }
 
     pub(super) fn number(&self, word: &str) -> Result<usize, String> {
-        let number = word.strip_prefix('n').unwrap_or(word).parse().ok();
+        let number = word.trim_prefix('n').parse().ok();
         let node = number.filter(|number| (1..=MOST_NODES).contains(number));
         node.ok_or_else(|| self.wrong(word, &format!("a node from n1 to n{MOST_NODES}")))
     }
@@ -122,7 +122,7 @@ impl<'a> Words<'a> {
 }
 
 pub(crate) fn milliseconds(word: &str) -> Option<Duration> {
-    let number = word.strip_suffix("ms").unwrap_or(word).parse::<u64>().ok();
+    let number = word.trim_suffix("ms").parse::<u64>().ok();
     number.map(Duration::from_millis).filter(|time| *time <= LONGEST_ELAPSE)
 }
 

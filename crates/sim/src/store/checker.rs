@@ -67,7 +67,8 @@ pub(super) fn check(journal: &Journal, timing: &Timing) -> Result<Figures, Strin
         writes.filter_map(|(number, call)| Some((call.encoded.clone()?.into_bytes(), number))).collect();
     let mut by_index: Vec<_> = returns.iter().collect();
     by_index.sort_by_key(|answer| std::cmp::Reverse(answer.sight.applied));
-    let (mut model, mut leases) = (Model::default(), LeaseChecker::new(timing, log));
+    let mut model = Model::default();
+    let mut leases = LeaseChecker::new(timing, log);
     let mut entries = vec![Entries::new(); calls.len()];
     let mut grown_limits = 0;
     // Before the first entry, which is a no-op, the state is the same as after it.
@@ -84,7 +85,9 @@ pub(super) fn check(journal: &Journal, timing: &Timing) -> Result<Figures, Strin
         }
         while let Some(answer) = by_index.pop_if(|answer| answer.sight.applied <= index) {
             check_read(&mut model, &calls[answer.call].question, answer)?;
-            answer.holder.iter().try_for_each(|key| check_holder(&model, key))?;
+            if let Some(key) = &answer.holder {
+                check_holder(&model, key)?;
+            }
         }
     }
     if let Some(Return { node, .. }) = by_index.first() {
@@ -161,7 +164,8 @@ fn check_order(Journal { calls, returns, .. }: &Journal, entries: &[Entries]) ->
     let mut shown = vec![0];
     for Return { call, node, sight: Sight { seen, applied, .. }, .. } in returns {
         let (call, entries) = (&calls[*call], &entries[*call]);
-        let (question, mut index) = (&call.question, *applied);
+        let question = &call.question;
+        let mut index = *applied;
         if question.is_write() {
             if !entries.iter().any(|(_, expected)| matches!(seen, Seen::Response(seen) if seen == expected)) {
                 return Err(format!(

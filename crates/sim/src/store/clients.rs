@@ -53,14 +53,16 @@ impl Client {
 
     /// Starts an attempt with the unused request id `id`.
     pub(super) fn send(&mut self, world: &mut World<Node>, journal: &mut Journal, id: u64) {
-        let (now, peers) = (world.now(), world.peers().to_vec());
+        let now = world.now();
+        let peers = world.peers().to_vec();
         let node = pick(world.rng(), &peers);
         let Some(state) = world.machine(node).filter(|_| !world.is_asleep(node)).map(|node| node.machine.state())
         else {
             self.next_at = Some(now + Duration::from_millis(10));
             return;
         };
-        let (version, is_switched) = (state.store().version(), state.is_switched());
+        let version = state.store().version();
+        let is_switched = state.is_switched();
         let for_links = world.request_time();
         let mut dice = Dice { rng: world.rng(), version, serial: id };
         if self.call.is_none() {
@@ -80,7 +82,8 @@ impl Client {
             let timeout = dice.millis(if call.has_session() || !call.question.is_write() { 600 } else { 3000 });
             Command::Ask(replicated::Command { id: RequestId(id), ask, timeout: timeout + for_links })
         };
-        (self.next_at, self.attempt) = (None, Some((node, id)));
+        self.next_at = None;
+        self.attempt = Some((node, id));
         world.request(node, command);
     }
 
@@ -110,7 +113,8 @@ impl Client {
     /// Ends the running attempt. `sight` is `None` if its node has crashed.
     pub(super) fn finish(&mut self, world: &mut World<Node>, journal: &mut Journal, sight: Option<Sight>) {
         let (Some((node, serial)), Some(number)) = (self.attempt.take(), self.call.take()) else { return };
-        let (now, call) = (world.now(), &mut journal.calls[number]);
+        let now = world.now();
+        let call = &mut journal.calls[number];
         let mut dice = Dice { rng: world.rng(), version: 0, serial };
         let stalls = !matches!(self.role, Role::User) && dice.one_in(30);
         self.next_at = Some(now + dice.millis(if stalls { 1500 } else { 100 }));

@@ -74,7 +74,9 @@ pub struct Cluster {
 impl fmt::Display for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { switch_at, timing: Timing { speeds, calm_until, .. }, .. } = self;
-        let (speeds, limits, transfers) = (speeds.values(), self.history_limits.values(), percent(self.transfers));
+        let speeds = speeds.values();
+        let limits = self.history_limits.values();
+        let transfers = percent(self.transfers);
         let check_quorum = if self.check_quorum { "on" } else { "off" };
         let growing = if self.has_growing_history { "growing " } else { "" };
         write!(
@@ -137,8 +139,9 @@ impl Scenario for Cluster {
     }
 
     fn spawn(&self) -> Spawn<Node> {
-        let (speeds, limits, check_quorum) =
-            (self.timing.speeds.clone(), self.history_limits.clone(), self.check_quorum);
+        let speeds = self.timing.speeds.clone();
+        let limits = self.history_limits.clone();
+        let check_quorum = self.check_quorum;
         let has_growing_history = self.has_growing_history;
         Box::new(move |id, boot_nonce, records| {
             let config = raft::Config {
@@ -203,7 +206,9 @@ impl Scenario for Cluster {
             },
             Occurrence::Crashed { node } => {
                 let cut_off = self.clients.iter_mut().filter(|client| client.attempt.is_some_and(|(at, _)| at == node));
-                cut_off.for_each(|client| client.finish(world, &mut self.journal, None));
+                for client in cut_off {
+                    client.finish(world, &mut self.journal, None);
+                }
             }
             Occurrence::Restarted { node } if self.timing.speeds[&node] != EXACT => world.count(DRIFT),
             Occurrence::Restarted { .. } | Occurrence::Durable { .. } => {}
@@ -212,7 +217,9 @@ impl Scenario for Cluster {
     }
 
     fn on_healed(&mut self, _: &mut World<Node>) {
-        (self.storm, self.transfers, self.switch_at) = (None, 0, Time::ZERO);
+        self.storm = None;
+        self.transfers = 0;
+        self.switch_at = Time::ZERO;
         self.clients.clear();
     }
 
@@ -248,12 +255,15 @@ impl Scenario for Cluster {
 impl Cluster {
     /// Starts the faults, and requests the switch and the transfers.
     fn operate(&mut self, world: &mut World<Node>) {
-        let (now, peers) = (world.now(), self.peers());
+        let now = world.now();
+        let peers = self.peers();
         self.operator_at = now + OPERATOR_INTERVAL;
         let is_calm = now < self.timing.calm_until;
         if let Some(storm) = self.storm.take_if(|_| !is_calm) {
             world.set_faults(storm);
-            peers.iter().for_each(|node| world.restart(*node));
+            for node in &peers {
+                world.restart(*node);
+            }
         }
         let leaders = world.machines().filter(|node| node.leads()).map(|node| &node.machine);
         let Some(machine) = leaders.max_by_key(|machine| machine.raft().hard_state().current_term) else { return };

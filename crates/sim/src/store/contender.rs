@@ -73,10 +73,15 @@ impl Contender {
     pub(super) fn on_reply(&mut self, sent: Time, reply: &Reply) -> Option<Bytes> {
         match (reply, self.stage) {
             (Reply::Leases { leases, .. }, _) if let Some(lease) = leases.first() => {
-                (self.lease, self.ttl, self.renewed) = (Some(lease.id), lease.ttl, sent);
+                self.lease = Some(lease.id);
+                self.ttl = lease.ttl;
+                self.renewed = sent;
             }
             (Reply::Leases { .. } | Reply::Done { .. } | Reply::Rejected { .. }, _) => *self = Self::default(),
-            (_, Stage::Entering) => (self.token, self.stage) = (lock::entered(reply)?.record.created, Stage::Waiting),
+            (_, Stage::Entering) => {
+                self.token = lock::entered(reply)?.record.created;
+                self.stage = Stage::Waiting;
+            }
             (_, Stage::Waiting) => match lock::place(reply, self.token) {
                 Place::Holds => {
                     self.stage = Stage::Reading;

@@ -88,7 +88,8 @@ impl Model {
         if let Some((first, oldest)) = session.and_then(|id| self.sessions.get(id)) {
             return Some(self.repeat(first.clone(), *oldest));
         }
-        let (mut response, mut oldest) = (None, self.version());
+        let mut response = None;
+        let mut oldest = self.version();
         match entry {
             Entry::Plain(request) => response = Some(Reply::Outcome(self.plain(&request.operation))),
             Entry::Request(_, request) => {
@@ -112,7 +113,7 @@ impl Model {
     fn repeat(&self, first: Reply, oldest: u64) -> Reply {
         match first {
             Reply::Txn { version, succeeded, results } => {
-                Reply::Txn { version, succeeded, results: results.filter(|_| oldest >= self.base) }
+                Reply::Txn { version, succeeded, results: if oldest >= self.base { results } else { None } }
             }
             Reply::Leases { leases, .. } => self.describe(leases.iter().map(|lease| &lease.id), false),
             Reply::Rejected { why, .. } => self.reject(why, self.base),
@@ -224,7 +225,8 @@ impl Model {
     }
 
     fn put(&mut self, Put { key, value, lifetime, previous }: &Put) -> OpResult {
-        let (version, old) = (self.version() + 1, self.keys.get(key).cloned());
+        let version = self.version() + 1;
+        let old = self.keys.get(key).cloned();
         let lease = match *lifetime {
             Lifetime::Unlimited => None,
             Lifetime::Unchanged => self.keys[key].lease,
@@ -232,7 +234,7 @@ impl Model {
             Lifetime::Ttl(ttl) => Some(self.grant(None, ttl, true)),
         };
         let value = value.clone().unwrap_or_else(|| self.keys[key].current.value.clone());
-        let continued = old.as_ref().filter(|_| self.switched_at.is_some());
+        let continued = if self.switched_at.is_some() { old.as_ref() } else { None };
         let (created, writes) = continued.map_or((version, 1), |old| (old.created, old.writes + 1));
         let new = Record { current: Versioned { value, version }, created, writes, lease };
         Rc::make_mut(&mut self.keys).insert(key.clone(), new.clone());
@@ -280,7 +282,8 @@ impl Model {
     }
 
     fn trim(&mut self) {
-        let (mut memory, limit) = (0, self.history_limit.unwrap_or(MAX_HISTORY_BYTES));
+        let mut memory = 0;
+        let limit = self.history_limit.unwrap_or(MAX_HISTORY_BYTES);
         let first_beyond = self.events_after(self.base).iter().rev().find(|Event { version, key, new, old }| {
             let values: usize = new.iter().chain(old).map(|record| record.current.value.len()).sum();
             memory += (STEP_MEMORY + key.len() + values) as u64;
@@ -311,7 +314,8 @@ impl Model {
     /// Checks where the history of a node begins. Its part from before the switch is not replicated, and can have any length.
     pub(super) fn check_base(&self, base: u64) -> Result<(), String> {
         if self.switched_at.is_some_and(|switch| switch.max(base) != self.base) {
-            let (version, expected) = (self.version(), self.base);
+            let version = self.version();
+            let expected = self.base;
             return Err(format!("history: at version {version}, it begins after {base} instead of {expected}"));
         }
         Ok(())
@@ -350,8 +354,13 @@ impl Model {
             Order::Writes => (record.writes, Bytes::new()),
         };
         items.sort_by(|a, b| if get.descending { rank(b).cmp(&rank(a)) } else { rank(a).cmp(&rank(b)) });
-        items.iter_mut().filter(|_| get.keys_only).for_each(|item| item.record.current.value.clear());
-        let (all, mut bytes) = (items.len(), 0);
+        if get.keys_only {
+            for item in &mut items {
+                item.record.current.value.clear();
+            }
+        }
+        let all = items.len();
+        let mut bytes = 0;
         items.truncate(get.limit as usize);
         items.retain(|Item { key, record }| {
             let has_room = bytes < get.max_bytes;

@@ -41,7 +41,9 @@ impl Dice<'_> {
     }
 
     pub(super) fn plain(&mut self) -> Operation {
-        let (key, value, condition) = (self.key(), self.serial.to_string().into(), None);
+        let key = self.key();
+        let value = self.serial.to_string().into();
+        let condition = None;
         if self.one_in(4) { Operation::Delete { key, condition } } else { Operation::Set { key, value, condition } }
     }
 
@@ -57,7 +59,8 @@ impl Dice<'_> {
             9 if self.one_in(2) => Request::Compact(self.near_version()),
             9..16 => Request::Txn(self.txn(2, false)),
             _ => {
-                let (mut txn, target) = (self.txn(2, true), Target::Version(self.serial.cast_signed()));
+                let mut txn = self.txn(2, true);
+                let target = Target::Version(self.serial.cast_signed());
                 txn.compares.push(Compare { span: Span::Key("absent".into()), relation: Relation::Less, target });
                 Request::Txn(txn)
             }

@@ -1,5 +1,6 @@
 //! Compares one store with the full copies of the model, on random logs.
 
+use std::assert_matches;
 use std::ops::ControlFlow;
 
 use netbelt_protocols::kv::entry::Entry;
@@ -63,7 +64,7 @@ impl Pair {
             }
             (15.., request) if is_switched && !(is_long && matches!(request, Request::Compact(_))) => {
                 let entry = Entry::decode(request.encode(session.as_ref()).unwrap().into_bytes()).unwrap();
-                assert!(matches!(&entry, Entry::Request(_, decoded) if *decoded == request), "{request:?}");
+                assert_matches!(&entry, Entry::Request(_, decoded) if *decoded == request, "{request:?}");
                 entry
             }
             _ => SessionRequest { session, operation: dice.plain() }.into(),
@@ -83,9 +84,11 @@ impl Pair {
 
     /// Resumes a watch below the steps that the node has. Returns true if the store allows it.
     fn resume(&self, dice: &mut Dice<'_>) -> bool {
-        let (store, kept) = (self.state.store(), self.state.store().changes().kept_version());
+        let store = self.state.store();
+        let kept = self.state.store().changes().kept_version();
         let Some(after) = kept.checked_sub(pick(dice.rng, &[1, 2, 3, 5, 10, 30])) else { return false };
-        let (one, other) = (dice.key(), dice.key());
+        let one = dice.key();
+        let other = dice.key();
         let span = pick(dice.rng, &[Span::Key(one.clone()), Span::From(one.clone()), Span::Between(one, other)]);
         let mut proof = None;
         let verdict = std::iter::repeat_with(|| store.prove_unchanged(&span, after, &mut proof, &mut 2).transpose());
@@ -99,7 +102,8 @@ impl Pair {
     /// Reads a chunk. After the last one, the restored state catches up, and takes the place of the original.
     fn continue_transfer(&mut self) {
         let Some(mut transfer) = self.transfer.take() else {
-            let (view, model) = (self.state.open_view(), self.model.clone());
+            let view = self.state.open_view();
+            let model = self.model.clone();
             self.transfer = Some(Transfer { view, restorer: Restorer::default(), model, entries: self.log.len() });
             return;
         };
@@ -111,7 +115,9 @@ impl Pair {
         let mut restored = transfer.restorer.finish().unwrap();
         restored.keep_history(5000);
         check_past(&restored, &mut transfer.model);
-        self.log[transfer.entries..].iter().for_each(|entry| drop(restored.apply_entry(entry.clone(), false)));
+        for entry in self.log[transfer.entries..].iter() {
+            restored.apply_entry(entry.clone(), false);
+        }
         assert!(restored == self.state, "the restored state has diverged");
         assert_eq!(restored.store().memory(), self.state.store().memory());
         check_past(&self.state, &mut self.model);
@@ -121,7 +127,8 @@ impl Pair {
 
 /// Reads every version in both directions, and those just outside the history.
 fn check_past(state: &State, model: &mut Model) {
-    let (store, all) = (state.store(), Span::From("".into()));
+    let store = state.store();
+    let all = Span::From("".into());
     let base = base_of(store.changes());
     model.check_base(base).unwrap();
     assert!(events_in(store.changes(), base).unwrap() == model.events_after(base), "wrong changes after {base}");
@@ -143,7 +150,8 @@ fn check_past(state: &State, model: &mut Model) {
 fn reads_of_the_past_equal_full_copies() {
     let mut longest = 0;
     for seed in 0..40 {
-        let (mut rng, mut pair) = (ChaCha8Rng::seed_from_u64(seed), Pair::default());
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let mut pair = Pair::default();
         pair.state.keep_history(2000);
         let run = || {
             for serial in 1..=1000 {
@@ -162,7 +170,8 @@ fn reads_of_the_past_equal_full_copies() {
 fn resume_below_the_floor_hides_no_change() {
     let mut resumed = 0;
     for seed in 0..20 {
-        let (mut rng, mut pair) = (ChaCha8Rng::seed_from_u64(seed), Pair::default());
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let mut pair = Pair::default();
         pair.state.keep_history(2000);
         if seed % 4 > 0 {
             pair.apply(Entry::Request(None, Request::SwitchTo4));

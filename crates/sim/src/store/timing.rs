@@ -37,7 +37,8 @@ impl Timing {
 
     /// Checks the oldest committed entry that `node` had not applied before `now`.
     pub(super) fn check_lag(&self, now: Time, node: NodeId, missing: &Logged) -> Result<(), String> {
-        let (lag, position) = (now.since(missing.committed), missing.entry.position);
+        let lag = now.since(missing.committed);
+        let position = missing.entry.position;
         let is_orphan =
             self.crashed_at.is_some_and(|at| (missing.committed..=missing.committed + AT_ONCE).contains(&at));
         if now < self.calm_until && lag > AT_ONCE && !is_orphan {
@@ -62,7 +63,9 @@ pub(super) struct LeaseChecker<'a> {
 
 impl<'a> LeaseChecker<'a> {
     pub(super) fn new(timing: &'a Timing, log: &'a [Logged]) -> Self {
-        let (mut served, mut earlier_terms, mut this_term) = (Vec::new(), Duration::ZERO, Duration::ZERO);
+        let mut served = Vec::new();
+        let mut earlier_terms = Duration::ZERO;
+        let mut this_term = Duration::ZERO;
         for (logged, next) in log.iter().zip(log.iter().skip(1).chain(log.last())) {
             served.push(earlier_terms + logged.led);
             if ends_batch(logged, next) {
@@ -84,16 +87,20 @@ impl<'a> LeaseChecker<'a> {
         sent: Option<Time>,
         leases: &BTreeMap<LeaseId, Lease>,
     ) -> Result<(), String> {
-        self.renewals.iter().try_for_each(|(id, (lease, _))| self.check_age(*id, lease, index - 1))?;
+        for (id, (lease, _)) in &self.renewals {
+            self.check_age(*id, lease, index - 1)?;
+        }
         let now = self.log[index - 1].appended;
         let ended = self.renewals.extract_if(.., |id, _| !leases.contains_key(id));
-        for (id, (Lease { ttl, .. }, renewed)) in ended.filter(|_| sent.is_none()) {
-            self.expired += 1;
-            let age = now.since(renewed);
-            if age < self.timing.shortest(ttl) {
-                return Err(format!(
-                    "early lease: {id} of {ttl:?} ended at {now:?}, {age:?} after its keep-alive was sent"
-                ));
+        if sent.is_none() {
+            for (id, (Lease { ttl, .. }, renewed)) in ended {
+                self.expired += 1;
+                let age = now.since(renewed);
+                if age < self.timing.shortest(ttl) {
+                    return Err(format!(
+                        "early lease: {id} of {ttl:?} ended at {now:?}, {age:?} after its keep-alive was sent"
+                    ));
+                }
             }
         }
         let renewed = leases.iter().filter(|(_, lease)| lease.renewed_by == index);
@@ -103,11 +110,13 @@ impl<'a> LeaseChecker<'a> {
 
     /// Checks a lease that exists before `log[place]`.
     fn check_age(&self, id: LeaseId, &Lease { ttl, renewed_by, .. }: &Lease, place: usize) -> Result<(), String> {
-        let (now, renewed) = (self.log[place].committed, self.log[renewed_by - 1].committed);
+        let now = self.log[place].committed;
+        let renewed = self.log[renewed_by - 1].committed;
         let start = self.log[..place - 1].partition_point(|logged| logged.appended < renewed);
-        let (age, served) = (now.since(renewed), self.served[place - 1].saturating_sub(self.served[start]));
-        if now < self.timing.calm_until && age > self.timing.longest(ttl + 2 * self.election)
-            || ends_batch(&self.log[place - 1], &self.log[place]) && served > ttl + 2 * ELECTION
+        let age = now.since(renewed);
+        let served = self.served[place - 1].saturating_sub(self.served[start]);
+        if (now < self.timing.calm_until && age > self.timing.longest(ttl + 2 * self.election))
+            || (ends_batch(&self.log[place - 1], &self.log[place]) && served > ttl + 2 * ELECTION)
         {
             return Err(format!(
                 "late lease: {id} of {ttl:?} exists at {now:?}, after {age:?} without a keep-alive, {served:?} of them with a leader"

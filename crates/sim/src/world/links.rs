@@ -11,13 +11,13 @@ use std::time::Duration;
 use netbelt_protocols::protocol::{Observation, PART_BYTES, Protocol, Report};
 use netbelt_wire::defaults::RECONNECT;
 use netbelt_wire::time::Time;
+use netbelt_wire::trace::event::{Loss, What};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
 use super::World;
 use crate::faults::{Kind, draw_within, happens, pick};
 use crate::observe::Observable;
-use netbelt_wire::trace::event::{Loss, What};
 
 /// The time between two short silences.
 const SILENCE_GAP: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(2);
@@ -244,7 +244,8 @@ impl<P: Observable> World<P> {
 
     /// Holds everything on the links of `node` for `length`. A long silence breaks the connections.
     pub(crate) fn silence(&mut self, node: P::Peer, length: Duration) {
-        let (now, breaks) = (self.now, length >= self.network().stall_timeout());
+        let now = self.now;
+        let breaks = length >= self.network().stall_timeout();
         self.trace.hash_in(now, format_args!("{node:?} is silent for {length:?}"));
         for (from, to) in self.others(node).into_iter().flat_map(|other| [(node, other), (other, node)]) {
             self.link(from, to).fall_silent(now, length);
@@ -292,7 +293,9 @@ impl<P: Observable> World<P> {
         if !std::mem::take(&mut link.is_up) {
             return;
         }
-        (link.idle_at, link.to_echo, link.breaks_at) = (Time::ZERO, None, None);
+        link.idle_at = Time::ZERO;
+        link.to_echo = None;
+        link.breaks_at = None;
         for parcel in std::mem::take(&mut link.main).into_iter().chain(std::mem::take(&mut link.urgent)) {
             if let Content::Message { id, message, .. } = parcel.content {
                 self.drop_message(id, from, to, &message);
@@ -302,8 +305,10 @@ impl<P: Observable> World<P> {
     }
 
     pub(super) fn send_on_link(&mut self, id: u64, from: P::Peer, to: P::Peer, message: &P::Message, delay: Duration) {
-        let (now, network, link) = (self.now, self.network_between(from, to), self.link(from, to));
-        if !link.is_up || link.breaks_at.is_some() && !P::is_urgent(message) {
+        let now = self.now;
+        let network = self.network_between(from, to);
+        let link = self.link(from, to);
+        if !link.is_up || (link.breaks_at.is_some() && !P::is_urgent(message)) {
             return self.drop_message(id, from, to, message);
         }
         let content = Content::Message { id, message: message.clone(), delay };
@@ -382,16 +387,19 @@ impl<P: Observable> World<P> {
     }
 
     fn on_dialled(&mut self, from: P::Peer, to: P::Peer) {
-        let (now, round_trip) = (self.now, self.network_between(from, to).round_trip);
+        let now = self.now;
+        let round_trip = self.network_between(from, to).round_trip;
         if self.link(from, to).dialled_at.take_if(|at| *at == now).is_none() || self.machine(from).is_none() {
             return;
         }
         let is_paused = self.remaining_pause(from).or_else(|| self.remaining_pause(to)).is_some();
-        let (is_cut, listens) = (self.cuts.contains(&(from, to)), self.machine(to).is_some());
+        let is_cut = self.cuts.contains(&(from, to));
+        let listens = self.machine(to).is_some();
         let link = self.link(from, to);
         if !is_paused && !is_cut && link.silent_until <= now {
             if listens {
-                (link.is_up, link.reports_refusal) = (true, true);
+                link.is_up = true;
+                link.reports_refusal = true;
                 let host = self.nodes.get_mut(&from).and_then(|node| node.host.as_mut()).expect("it is up");
                 host.observe(now, Observation::Connected(to));
                 return self.observe(from, Observation::RoundTrip(to, round_trip));
@@ -408,14 +416,17 @@ impl<P: Observable> World<P> {
 
     fn send_pulses(&mut self, node: P::Peer, boot: u64) {
         let machine = self.machine(node).expect("it is up");
-        let (now, audience, report) = (self.now, machine.audience(), machine.pulse_report(self.now));
+        let now = self.now;
+        let audience = machine.audience();
+        let report = machine.pulse_report(self.now);
         self.schedule_link_event(machine.pulse_interval(), LinkEvent::Pulse { node, boot });
         if self.remaining_pause(node).is_some() {
             return;
         }
         for to in self.others(node) {
             let network = self.network_between(node, to);
-            let (link, is_contact) = (self.link(node, to), audience.contains(&to));
+            let link = self.link(node, to);
+            let is_contact = audience.contains(&to);
             if link.is_up && (is_contact || now >= link.next_probe) {
                 link.next_probe = now + PROBE_INTERVAL;
                 let echo = link.to_echo.take();
@@ -426,7 +437,8 @@ impl<P: Observable> World<P> {
     }
 
     fn schedule_delivery(&mut self, from: P::Peer, to: P::Peer) {
-        let (network, resumes_at) = (self.network_between(from, to), self.now.max(self.nodes[&to].paused_until));
+        let network = self.network_between(from, to);
+        let resumes_at = self.now.max(self.nodes[&to].paused_until);
         let link = self.link(from, to);
         if let Some(at) = link.next_at(&network).map(|at| at.max(resumes_at))
             && link.deliver_at.is_none_or(|earlier| at < earlier)
@@ -445,7 +457,9 @@ impl<P: Observable> World<P> {
             let signs = self.receive(from, to);
             // A node ignores the signs of life of a peer to which it cannot respond.
             if self.link(to, from).is_up {
-                signs.into_iter().flatten().for_each(|sign| self.observe(to, sign));
+                for sign in signs.into_iter().flatten() {
+                    self.observe(to, sign);
+                }
             }
         }
         self.schedule_delivery(from, to);
@@ -453,8 +467,11 @@ impl<P: Observable> World<P> {
 
     /// Passes on the messages that have arrived, and returns the signs of life. Only the latest pulse counts.
     fn receive(&mut self, from: P::Peer, to: P::Peer) -> [Option<Observation<P::Peer>>; 4] {
-        let (now, network) = (self.now, self.network_between(from, to));
-        let (mut round_trip, mut contact, mut reported) = (None, None, None);
+        let now = self.now;
+        let network = self.network_between(from, to);
+        let mut round_trip = None;
+        let mut contact = None;
+        let mut reported = None;
         while let Some(parcel) = self.link(from, to).pop_due(now) {
             match parcel.content {
                 Content::Message { id, message, delay } => self.schedule_arrival(delay, id, from, to, message),
@@ -476,7 +493,8 @@ impl<P: Observable> World<P> {
 
     fn draw_silence(&mut self) {
         let longest = self.network().silence;
-        let (node, length) = (pick(&mut self.rng, &self.peers), draw_within(&mut self.rng, &(longest / 2..=longest)));
+        let node = pick(&mut self.rng, &self.peers);
+        let length = draw_within(&mut self.rng, &(longest / 2..=longest));
         self.tally.count(Network::SILENCE);
         self.silence(node, length);
         let gap = draw_within(&mut self.rng, &SILENCE_GAP);

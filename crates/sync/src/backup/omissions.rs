@@ -55,7 +55,8 @@ impl Omissions {
         let mut rule = shortened(rule);
         let mut file = shortened(file);
         if self.by_rule.len() >= MAX_RULES && find(rule, file).is_none() {
-            (rule, file) = ("...", "further files");
+            rule = "...";
+            file = "further files";
         }
         let at = find(rule, file).unwrap_or(self.by_rule.len());
         if at == self.by_rule.len() {

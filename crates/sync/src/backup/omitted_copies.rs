@@ -5,9 +5,10 @@
 
 use std::fmt::Write;
 
+use netbelt_base::escape::harmless;
+
 use crate::folder::matches_name;
 use crate::merge::RelPath;
-use netbelt_base::escape::harmless;
 
 const MAX_NAMED: usize = 20;
 

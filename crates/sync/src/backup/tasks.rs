@@ -1,8 +1,9 @@
 //! Runs tasks on several threads. A task can add further ones, as a directory adds its subdirectories.
 
-use netbelt_os::lock::{Condvar, Mutex};
 use std::io;
 use std::thread::Builder;
+
+use netbelt_os::lock::{Condvar, Mutex};
 
 use crate::folder::BackupDisk;
 

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use crate::merge::WallTime;
 use netbelt_wire::time::Time;
+
+use crate::merge::WallTime;
 
 /// Two writes within this time may get the same timestamp from the file system.
 pub(super) const TIMESTAMP_GRANULARITY: Duration = Duration::from_secs(2);

@@ -65,8 +65,12 @@ impl<F: FileSystem> Engine<F> {
     /// Returns false if all events must stay.
     fn unload(&mut self) -> bool {
         let shared = &mut self.shared;
-        let Some(kept) = self.kept_events.as_mut().filter(|_| !shared.recovery.needs_history()) else { return false };
-        let (index, listed) = (&shared.index, shared.peers.values().flat_map(|peer| peer.disclosure.listed()));
+        let Some(kept) = self.kept_events.as_mut() else { return false };
+        if shared.recovery.needs_history() {
+            return false;
+        }
+        let index = &shared.index;
+        let listed = shared.peers.values().flat_map(|peer| peer.disclosure.listed());
         let pinned = index.events().chain(listed).chain(self.plan.events());
         *kept = shared.journal.unload(pinned, |path| index.get(path).or(index.dormant(path)).is_some());
         shared.notices.shrink_to_fit();

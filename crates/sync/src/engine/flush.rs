@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use netbelt_wire::mutant;
+
 use super::clock::Clock;
 use super::index::Stamp;
 use super::shared::Shared;
 use super::state::coverage::Coverage;
 use crate::folder::{FileSystem, Kind, is_absent};
 use crate::merge::RelPath;
-use netbelt_wire::mutant;
 
 /// Maximum number of files and directories that are flushed individually, if their file system can be flushed as a whole.
 pub(super) const MAX_SINGLE_FLUSHES: usize = 16;
@@ -115,7 +116,9 @@ impl Group {
                 Err(error) => drop(failures.insert(path, error)),
             }
         }
-        last_by_device.values().try_for_each(|file| disk.sync(file))?;
+        for file in last_by_device.values() {
+            disk.sync(file)?;
+        }
         let mut sent = BTreeMap::<_, Vec<_>>::new();
         while let Some(directory) = self.directories.pop_last() {
             let result = disk.send_directory_to_device(&directory).and_then(|device| {
@@ -160,7 +163,9 @@ fn sync_all_around(
     match candidates.find(is_on_it) {
         Some(directory) if disk.can_sync_all(&directory) || mutant!("sync_trusts_syncfs") => {
             disk.sync_all_at(&directory)?;
-            if let Some((coverage, began)) = coverage.filter(|_| disk.has_local_ctimes(&directory)) {
+            if let Some((coverage, began)) = coverage
+                && disk.has_local_ctimes(&directory)
+            {
                 coverage.on_flushed(device, began);
             }
             Ok(true)
@@ -184,14 +189,16 @@ impl<F: FileSystem> Shared<F> {
     /// Makes the content of temporary files durable.
     pub(super) fn flush_temps<'a>(&self, temps: impl IntoIterator<Item = &'a RelPath>) -> io::Result<()> {
         let mut flush = Flush::new(&self.disk);
-        temps.into_iter().try_for_each(|temp| flush.add_entry(self.index.device(), temp))?;
+        for temp in temps {
+            flush.add_entry(self.index.device(), temp)?;
+        }
         flush.finish()?.into_values().next().map_or(Ok(()), Err)
     }
 
     /// Returns true if a power failure could undo something, or if the recovery from it would have doubts.
     pub(super) fn needs_flush(&self) -> bool {
         self.index.has_new_changes()
-            || !self.recovery.is_active() && self.index.flushed_events() != Some(self.journal.history().count())
+            || (!self.recovery.is_active() && self.index.flushed_events() != Some(self.journal.history().count()))
     }
 
     /// Makes the log and all indexed changes durable, and records that in the index.
@@ -207,7 +214,7 @@ impl<F: FileSystem> Shared<F> {
                 last = (path.parent().unwrap_or_default(), self.device_around(path));
             }
             let is_covered = stamp.is_some_and(|stamp| flush.is_covered(path, stamp));
-            if let Some(stamp) = stamp.filter(|_| !is_covered) {
+            if !is_covered && let Some(stamp) = stamp {
                 flush.add_entry(stamp.device, path)?;
             }
             // The stamp of an installed file can be from before its rename, which then shows only in its directory.

@@ -1,12 +1,12 @@
 //! Gives the fuzzers access to the index file, the checkpoint and the packets.
 
 use bytes::{Bytes, BytesMut};
+use netbelt_wire::Wire;
 
 use super::connection::packet::{Bundle, Packet};
 use super::connection::patch;
 pub use super::index::fuzzing::{compact_index, paths_in_records};
 use super::log::checkpoint::Checkpoint;
-use netbelt_wire::Wire;
 
 /// Returns true if `body` is a checkpoint without its header.
 pub fn is_checkpoint(body: &[u8]) -> bool {

@@ -1,10 +1,11 @@
 //! Distinguishes what a crash or a backup has left behind from changes that the user made.
 
+use netbelt_wire::mutant;
+
 use super::index::{IndexEntry, Stamp};
 use super::shared::Shared;
 use crate::folder::FileSystem;
 use crate::merge::{Entry, OnDisk, RelPath};
-use netbelt_wire::mutant;
 
 /// If a crash or a backup produced the scanned `entry`, returns the state to record in the index. Returns `None` if the user did.
 pub(super) fn leftover<F: FileSystem>(
@@ -14,11 +15,12 @@ pub(super) fn leftover<F: FileSystem>(
     entry: &Entry,
     stamp: &Stamp,
 ) -> Option<OnDisk> {
-    let (recovery, history) = (&shared.recovery, shared.journal.history());
+    let recovery = &shared.recovery;
+    let history = shared.journal.history();
     if was_moved_by_user(shared, path, stamp) && !mutant!("sync_doubts_flushed_files") {
         return None;
     }
-    let base = known.map(|known| &known.on_disk.base[..]).unwrap_or_default();
+    let base = known.map_or_default(|known| &known.on_disk.base[..]);
     // If the file equals a version in the history, the user may not have changed it. The engine may have installed that version just before
     // a crash, or a power failure may have reverted the file to that version.
     if (recovery.doubts(path) || known.is_none())
@@ -51,7 +53,7 @@ pub(super) fn leftover<F: FileSystem>(
 fn was_moved_by_user<F: FileSystem>(shared: &Shared<F>, path: &RelPath, stamp: &Stamp) -> bool {
     shared.index.with_inode(stamp.inode).any(|from| {
         // Some file systems reuse inode numbers, or assign them anew at each mount.
-        let is_it = |before: Stamp| before.is_directory && stamp.is_directory || before.equals_except_ctime(stamp);
+        let is_it = |before: Stamp| (before.is_directory && stamp.is_directory) || before.equals_except_ctime(stamp);
         from != path
             && shared.index.get(from).is_some_and(|known| !known.is_unflushed && known.stamp.is_some_and(is_it))
             && shared.index.matches(shared.journal.tree(), from)
@@ -67,7 +69,7 @@ pub(super) fn has_leftover_attributes<F: FileSystem>(
 ) -> bool {
     // A copy that has not kept the date has probably not kept the mode either.
     let is_copied = shared.recovery.is_copy() && before.is_none_or(|before| before.mtime != stamp.mtime);
-    shared.recovery.doubts(path) || is_copied && !mutant!("sync_copy_publishes_dates")
+    shared.recovery.doubts(path) || (is_copied && !mutant!("sync_copy_publishes_dates"))
 }
 
 pub(super) fn has_only_zeros<F: FileSystem>(shared: &Shared<F>, path: &RelPath, size: u64) -> bool {

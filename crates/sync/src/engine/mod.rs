@@ -81,16 +81,13 @@ mod waiting;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
-use ed25519_dalek::SigningKey;
-
-use crate::folder::FileSystem;
-use crate::merge::{DeviceId, Recall, RelPath};
 pub use clock::Clock;
 pub use connection::access::Access;
 use connection::barrier::Calls;
 pub(crate) use connection::barrier::EarlierChanges;
 pub use connection::message::{MAX_MESSAGE, Message};
 pub(crate) use connection::packet::{BUNDLE_BYTES, Bundle, Packet};
+use ed25519_dalek::SigningKey;
 pub(crate) use flush::Flush;
 use ignoring::withholding::Secrets;
 use index::Index;
@@ -132,6 +129,9 @@ pub(crate) use versions::retention::expired_until;
 pub(crate) use versions::run::{RunFiles, RunState};
 pub use versions::size::MaxSize;
 use versions::{Cleaning, SizeLimit, keep_copies};
+
+use crate::folder::FileSystem;
+use crate::merge::{DeviceId, Recall, RelPath};
 
 /// Start-up parameters of the engine.
 #[derive(Clone, Copy, Debug)]
@@ -372,7 +372,7 @@ impl<F: FileSystem> Engine<F> {
 
     fn work_some(&mut self) -> io::Result<Work> {
         let is_much = self.shared.todo.unpublished().len() >= publish::PUBLISH_THRESHOLD;
-        if !is_much && self.scan_some()?
+        if (!is_much && self.scan_some()?)
             || self.publish_found()?
             || self.publish_late_writes()?
             || self.fetches.fetch_some(&mut self.shared, &self.restorer.needed_contents())?

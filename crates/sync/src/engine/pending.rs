@@ -1,5 +1,8 @@
 //! Answers "is work left?" from one table, which says which kind of pending work blocks which goal.
 
+#[cfg(feature = "sim")]
+use netbelt_wire::time::Time;
+
 use super::Engine;
 use super::listed::listed;
 use super::scan::scanner::Scanner;
@@ -9,8 +12,6 @@ use super::timer::Timer;
 use super::todo::Queues;
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
-#[cfg(feature = "sim")]
-use netbelt_wire::time::Time;
 
 listed! {
     /// A state in which certain kinds of work are done. These are the columns of the table, in order.

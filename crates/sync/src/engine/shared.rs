@@ -5,6 +5,8 @@ use std::io;
 use std::ops::Range;
 use std::time::Duration;
 
+use netbelt_wire::time::Time;
+
 use super::clock::Clock;
 use super::connection::peer::{Peer, Push};
 use super::index::{Index, IndexEntry, Stamp};
@@ -20,7 +22,6 @@ use super::todo::{Todo, Writer};
 use super::troubles::Troubles;
 use crate::folder::{FileHasher, FileSystem, IgnoreRules, Kind, Manifest, Stat, is_full};
 use crate::merge::{Added, Batch, Change, ContentId, DeviceId, Entry, Recall, RelPath};
-use netbelt_wire::time::Time;
 
 /// Minimum interval between periodic saves of the index.
 pub(super) const SAVE_INTERVAL: Duration = Duration::from_millis(200);
@@ -123,7 +124,8 @@ impl<F: FileSystem> Shared<F> {
 
     /// Hashes a whole file into a manifest. Returns `None` if the file's size differs from `size`.
     pub(super) fn read_manifest(&mut self, path: &RelPath, size: u64) -> io::Result<Option<Manifest>> {
-        let (file, mut hasher) = (self.disk.open(path)?, FileHasher::new(size, &Manifest::default()));
+        let file = self.disk.open(path)?;
+        let mut hasher = FileHasher::new(size, &Manifest::default());
         while self.scratch.hash_some(&mut hasher, &self.disk, &file)? {}
         Ok(hasher.finish())
     }

@@ -1,9 +1,10 @@
 //! The reasons for which a waiting engine must run again without any input.
 
+use netbelt_wire::time::Time;
+
 use super::Engine;
 use super::listed::listed;
 use crate::folder::FileSystem;
-use netbelt_wire::time::Time;
 
 listed! {
     /// A timer is never started or stopped. Its deadline is derived from the state of its work, so the two cannot disagree.
@@ -44,7 +45,8 @@ listed! {
 impl<F: FileSystem> Engine<F> {
     /// The work of a timer must move or end its deadline, or the engine would spin.
     pub(super) fn deadline(&self, timer: Timer) -> Option<Time> {
-        let (shared, now) = (&self.shared, self.shared.clock.now);
+        let shared = &self.shared;
+        let now = self.shared.clock.now;
         match timer {
             Timer::Check => shared.todo.next_check_at(),
             Timer::Poll => self.next_poll_at(),
@@ -57,7 +59,13 @@ impl<F: FileSystem> Engine<F> {
             Timer::Barrier => self.next_barrier_at(),
             Timer::Flush => self.flush_at,
             Timer::SaveIndex => shared.index.is_dirty().then_some(shared.save_at),
-            Timer::Compact => self.compact_at.filter(|_| self.is_idle),
+            Timer::Compact => {
+                if self.is_idle {
+                    self.compact_at
+                } else {
+                    None
+                }
+            }
             Timer::Replaced => shared.versions.store().has_twins().then_some(self.replaced_check_at),
             Timer::SizeLimit => self.next_limit_at(),
             Timer::Space => shared.versions.space().next_poll(),

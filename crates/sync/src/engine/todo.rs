@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use netbelt_wire::time::Time;
+
 use super::index::Stamp;
 use crate::merge::{Batch, ContentId, Entry, RelPath, WallTime};
-use netbelt_wire::time::Time;
 
 /// Delay before a missing path counts as deleted, because many editors save a file by replacing it.
 pub(super) const DEBOUNCE: Duration = Duration::from_millis(300);
@@ -126,7 +127,9 @@ impl InstallQueue {
 
 impl Extend<RelPath> for InstallQueue {
     fn extend<T: IntoIterator<Item = RelPath>>(&mut self, paths: T) {
-        paths.into_iter().for_each(|path| self.insert(path));
+        for path in paths {
+            self.insert(path);
+        }
     }
 }
 
@@ -188,7 +191,8 @@ impl Moves {
                 && let Some((from, to)) = std::iter::successors(parents(&(from.clone(), to.clone())), parents).last()
                 && is_indexed(&from)
             {
-                (last, self.until) = (Some(from.clone()), None);
+                last = Some(from.clone());
+                self.until = None;
                 self.directories.insert(from, to);
             }
         }
@@ -383,21 +387,26 @@ impl Todo {
     /// Makes the checks at and below `top` due that were postponed to exactly `until`.
     pub(super) fn release_checks(&mut self, now: Time, top: &RelPath, until: Time) {
         let inside = self.checks.range_mut(top..).take_while(|(path, _)| *path == top || path.is_below(top));
-        inside.filter(|(_, check)| check.due == until).for_each(|(_, check)| check.due = now);
+        for (_, check) in inside.filter(|(_, check)| check.due == until) {
+            check.due = now;
+        }
     }
 
     /// Cancels the rate limits, and makes the checks due that wait for them.
     pub(super) fn hurry(&mut self, now: Time) {
         self.throttles.clear();
         let is_throttled = |check: &&mut Check| check.tries == 0 && !check.is_second && check.deadline.is_none();
-        self.checks.values_mut().filter(is_throttled).for_each(|check| check.due = check.due.min(now));
+        for check in self.checks.values_mut().filter(is_throttled) {
+            check.due = check.due.min(now);
+        }
     }
 
     /// Lets the scan read indexed files although programs are writing them.
     pub(super) fn end_writer_waits(&mut self, now: Time, is_indexed: impl Fn(&RelPath) -> bool) {
         for (path, check) in &mut self.checks {
             if !check.is_second && is_indexed(path) {
-                (check.due, check.deadline) = (check.due.min(now), Some(now));
+                check.due = check.due.min(now);
+                check.deadline = Some(now);
             }
         }
     }
@@ -477,8 +486,8 @@ impl Todo {
         let interval = pace.map_or(MIN_INTERVAL, |pace| (2 * pace.interval).min(MAX_INTERVAL));
         let mut next_if_saved = now + MIN_INTERVAL;
         if pace.is_some() {
-            let (refilled_at, spent) =
-                (self.refilled_at.entry(path.clone()).or_insert(now), now + MAX_INTERVAL * PROMPT_CHANGES);
+            let refilled_at = self.refilled_at.entry(path.clone()).or_insert(now);
+            let spent = now + MAX_INTERVAL * PROMPT_CHANGES;
             // Further changes count too, or each regained one would add a version to those of the full interval.
             *refilled_at = (now.max(*refilled_at) + MAX_INTERVAL).min(spent + MAX_INTERVAL * 2);
             if *refilled_at > spent {

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::merge::RelPath;
 use netbelt_wire::time::Time;
+
+use crate::merge::RelPath;
 
 /// Delay before the first retry after an error at a path. Each further failure doubles the delay.
 const MIN_BACKOFF: Duration = Duration::from_millis(500);
@@ -47,7 +48,8 @@ impl Troubles {
     /// Postpones the retry of a recorded error. The engine retries the path when there is room.
     pub(super) fn wait_for_room(&mut self, now: Time, path: &RelPath) {
         if let Some(trouble) = self.0.get_mut(path) {
-            (trouble.lacks_room, trouble.retry_at) = (true, now + MAX_BACKOFF);
+            trouble.lacks_room = true;
+            trouble.retry_at = now + MAX_BACKOFF;
         }
     }
 
@@ -99,7 +101,8 @@ impl Troubles {
         self.0.retain(|path, trouble| !path.is_private() || trouble.retry_at > now || !trouble.is_retrying);
         let start = |(path, trouble): (&RelPath, &mut Trouble)| {
             let backoff = if trouble.lacks_room && !path.is_private() { MAX_BACKOFF } else { trouble.backoff };
-            (trouble.retry_at, trouble.is_retrying) = (now + backoff, true);
+            trouble.retry_at = now + backoff;
+            trouble.is_retrying = true;
             path.clone()
         };
         self.0.iter_mut().filter(|(_, trouble)| trouble.retry_at <= now).map(start).collect()

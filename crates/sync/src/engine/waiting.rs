@@ -10,7 +10,8 @@ pub(super) const BUSY: &str = "it changes during each read, and is sent when its
 impl<F: FileSystem> Engine<F> {
     /// Returns the paths that wait, each with the reason. Local changes come first. [`Self::troubles`] has those that cannot go on.
     pub(crate) fn delays(&self) -> impl Iterator<Item = (&RelPath, &'static str)> {
-        let (shared, hashing) = (&self.shared, &self.scanner.hashing);
+        let shared = &self.shared;
+        let hashing = &self.scanner.hashing;
         let is_read = |path: &RelPath| hashing.iter().any(|hashing| hashing.path() == path);
         let checks = shared.todo.checks().iter().filter(move |(path, _)| !is_read(path));
         let local = checks.filter_map(|(path, check)| Some((path, self.delay_of(path, check)?)));
@@ -25,7 +26,8 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns `None` for a check that is about to run.
     fn delay_of(&self, path: &RelPath, check: &Check) -> Option<&'static str> {
-        let (shared, now) = (&self.shared, self.shared.clock.now);
+        let shared = &self.shared;
+        let now = self.shared.clock.now;
         Some(match check {
             Check { tries: 1.., .. } => BUSY,
             Check { deadline: Some(_), .. } => "a program is writing it",

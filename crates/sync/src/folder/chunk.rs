@@ -105,17 +105,21 @@ impl Hasher {
     /// Searches `bytes` for the end of the current chunk. Returns the number of bytes up to that boundary.
     fn find_boundary(&mut self, bytes: &[u8]) -> Option<usize> {
         let until = |place: usize| place.saturating_sub(self.chunk_len).min(bytes.len());
-        let (window, first) = (until(self.shortest - WINDOW), until(self.shortest));
+        let window = until(self.shortest - WINDOW);
+        let first = until(self.shortest);
         let roll_all = |gear, bytes: &[u8]| bytes.iter().copied().fold(gear, roll);
-        let (mut gear, mut at) = (roll_all(self.gear, &bytes[window..first]), first);
+        let mut gear = roll_all(self.gear, &bytes[window..first]);
+        let mut at = first;
         while at < bytes.len() {
             let block = at.checked_sub(WINDOW).and_then(|start| bytes[start..].first_chunk());
             if let Some(after) = block.and_then(|block| skip_block(block, self.limit)) {
-                (gear, at) = (after, at + BLOCK);
+                gear = after;
+                at += BLOCK;
                 continue;
             }
             for byte in &bytes[at..bytes.len().min(at + if at < WINDOW { WINDOW } else { BLOCK })] {
-                (gear, at) = (roll(gear, *byte), at + 1);
+                gear = roll(gear, *byte);
+                at += 1;
                 if gear < self.limit {
                     return Some(at);
                 }
@@ -140,7 +144,9 @@ impl Hasher {
                 let hole = *self.zero_chunk.get_or_insert_with(|| chunk_of_zeros(some)); // zeros never end a chunk before the maximum length
                 self.put_chunk(hole, some as u32);
             } else {
-                (0..some).step_by(ZEROS.len()).for_each(|done| self.update(&ZEROS[..ZEROS.len().min(some - done)]));
+                for done in (0..some).step_by(ZEROS.len()) {
+                    self.update(&ZEROS[..ZEROS.len().min(some - done)]);
+                }
             }
             count -= some as u64;
         }
@@ -222,12 +228,14 @@ mod tests {
 
     /// A simple reference implementation of the chunking rules, for inputs of less than 64 MiB.
     fn reference_manifest(bytes: &[u8]) -> Manifest {
-        let (mut gear, mut start, mut chunks) = (0u64, 0, Vec::new());
+        let mut gear = 0u64;
+        let mut start = 0;
+        let mut chunks = Vec::new();
         for (at, byte) in bytes.iter().enumerate() {
             gear = gear.wrapping_mul(2).wrapping_add(GEAR[usize::from(*byte)]);
             let len = at + 1 - start;
-            let is_end = len > 16 << 10 && gear < u64::MAX / (48 << 10) || len == 256 << 10;
-            if is_end && bytes.len() > 64 << 10 || at + 1 == bytes.len() {
+            let is_end = (len > 16 << 10 && gear < u64::MAX / (48 << 10)) || len == 256 << 10;
+            if (is_end && bytes.len() > 64 << 10) || at + 1 == bytes.len() {
                 chunks.push((ChunkId(blake3::hash(&bytes[start..=at]).into()), len as u32));
                 start = at + 1;
             }
@@ -276,7 +284,9 @@ mod tests {
                 let part = if is_hole { vec![0; 2 * len] } else { random("a", len) };
                 let part = &part[..len];
                 all.extend_from_slice(part);
-                if is_hole { hasher.zeros(len as u64) } else { part.chunks(piece).for_each(|piece| hasher.update(piece)) }
+                if is_hole { hasher.zeros(len as u64) } else { for piece in part.chunks(piece) {
+                    hasher.update(piece);
+                } }
             }
             prop_assert_eq!(hasher.finish(), Some(reference_manifest(&all)));
         }

@@ -83,7 +83,9 @@ impl FileHasher {
             if self.hasher.is_between_chunks()
                 && let Ok(first) = self.ahead.binary_search_by_key(&self.hasher.offset(), |chunk| chunk.0)
             {
-                self.ahead.drain(..).skip(first).for_each(|(_, chunk, len)| self.hasher.put_chunk(chunk, len));
+                for (_, chunk, len) in self.ahead.drain(..).skip(first) {
+                    self.hasher.put_chunk(chunk, len);
+                }
                 break;
             }
             if self.old_chunk_here().is_some() {
@@ -117,7 +119,8 @@ impl FileHasher {
 
 /// Returns the hash of a byte range of a file, or `None` if the file is too short.
 fn hash<F: FileSystem>(disk: &F, file: &F::File, range: Range<u64>, buffer: &mut [u8]) -> io::Result<Option<ChunkId>> {
-    let (mut chunk, mut at) = (blake3::Hasher::new(), range.start);
+    let mut chunk = blake3::Hasher::new();
+    let mut at = range.start;
     while at < range.end {
         let want = buffer.len().min((range.end - at) as usize);
         let read = disk.read_at(file, &mut buffer[..want], at)?;
@@ -142,7 +145,9 @@ mod tests {
 
     /// Hashes a file, and returns the number of steps and the manifest.
     fn hash_file(disk: &Disk, file: &std::fs::File, size: u64, old: &Manifest) -> (u32, Option<Manifest>) {
-        let (mut hasher, mut buffer, mut pieces) = (FileHasher::new(size, old), vec![0; 100_000], 0);
+        let mut hasher = FileHasher::new(size, old);
+        let mut buffer = vec![0; 100_000];
+        let mut pieces = 0;
         while hasher.work(disk, file, &mut buffer).unwrap() {
             pieces += 1;
             // Otherwise the number of steps would depend on which thread is faster.

@@ -113,7 +113,7 @@ impl Inventory {
         let mut bytes = self.bytes();
         self.items.sort_unstable_by(|a, b| (a.bytes <= max_bytes, a).cmp(&(b.bytes <= max_bytes, b)));
         self.items.retain(|item| {
-            let is_needed = parts.contains(&item.content) || item.kind == MANIFESTS && is_in_tree(item.content);
+            let is_needed = parts.contains(&item.content) || (item.kind == MANIFESTS && is_in_tree(item.content));
             let is_garbage = !is_needed && (item.since < since || bytes > max_bytes);
             bytes -= if is_garbage { item.bytes } else { 0 };
             is_garbage
@@ -134,7 +134,8 @@ impl Store {
         items: &[Item],
         have_writers: impl Fn(&[F::File]) -> Vec<bool>,
     ) -> io::Result<Vec<bool>> {
-        let (mut files, mut places) = (Vec::new(), Vec::new());
+        let mut files = Vec::new();
+        let mut places = Vec::new();
         for (number, item) in items.iter().enumerate().filter(|(_, item)| item.kind != MANIFESTS) {
             match disk.open(&item_path(item.kind, item.content)) {
                 // An old version keeps its owner, who may be root.

@@ -6,9 +6,9 @@ use std::fmt;
 use std::ops::Range;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use netbelt_wire::{Wire, WireError};
 
 use crate::merge::{ChunkId, ContentId};
-use netbelt_wire::{Wire, WireError};
 
 /// The maximum size of a chunk, in bytes.
 pub const MAX_CHUNK: u32 = 4 << 20;
@@ -61,7 +61,8 @@ impl Manifest {
     pub fn difference(&self, new: &Self) -> Difference {
         let same = |pair: &(&(ChunkId, u32), &(ChunkId, u32))| pair.0 == pair.1;
         let beginning = self.chunks.iter().zip(&new.chunks).take_while(same).count();
-        let (old_rest, new_rest) = (&self.chunks[beginning..], &new.chunks[beginning..]);
+        let old_rest = &self.chunks[beginning..];
+        let new_rest = &new.chunks[beginning..];
         let end = old_rest.iter().rev().zip(new_rest.iter().rev()).take_while(same).count();
         let between = Self { chunks: new_rest[..new_rest.len() - end].to_vec() };
         Difference { beginning: beginning as u32, end: end as u32, between }
@@ -69,7 +70,8 @@ impl Manifest {
 
     /// Applies a delta. Returns `None` if the delta keeps more chunks than this manifest has.
     pub fn patched(&self, difference: &Difference) -> Option<Self> {
-        let (beginning, end) = (difference.beginning as usize, difference.end as usize);
+        let beginning = difference.beginning as usize;
+        let end = difference.end as usize;
         let rest = self.chunks.get(beginning..)?;
         let end = &rest[rest.len().checked_sub(end)?..];
         Some(Self { chunks: [&self.chunks[..beginning], &difference.between.chunks, end].concat() })

@@ -3,12 +3,13 @@
 //! The thread starts in the middle of a chunk, so its first chunks are wrong. But a chunk depends only on the bytes from its start. From
 //! the first boundary that both halves have in common, all chunks are therefore right.
 
-use netbelt_os::lock::Mutex;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread::Builder;
+
+use netbelt_os::lock::Mutex;
 
 use super::chunk::Hasher;
 use crate::merge::ChunkId;
@@ -26,10 +27,13 @@ pub(super) struct SecondHalf {
 
 impl SecondHalf {
     pub(super) fn begin(file: File, size: u64) -> Option<Self> {
-        let (start, interest, (sender, result)) = (size / 2, Arc::new(()), channel());
+        let start = size / 2;
+        let interest = Arc::new(());
+        let (sender, result) = channel();
         let owner = Arc::downgrade(&interest);
         let hash = move || {
-            let (mut hasher, mut buffer) = (Hasher::new(size), vec![0; 256 << 10]);
+            let mut hasher = Hasher::new(size);
+            let mut buffer = vec![0; 256 << 10];
             while owner.strong_count() > 0
                 && let Ok(read @ 1..) = file.read_at(&mut buffer, start + hasher.offset())
             {

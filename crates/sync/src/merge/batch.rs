@@ -98,7 +98,8 @@ impl Batch {
 
     /// Parses exactly one batch, and checks that each event follows the previous one. Does not verify the signature.
     pub fn read(text: &[u8]) -> Result<Self, BadBatch> {
-        let (mut rest, mut events) = (text, Vec::<Event>::new());
+        let mut rest = text;
+        let mut events = Vec::<Event>::new();
         loop {
             let bad = |why: String| BadBatch { line: events.len() + 1, why };
             let end = memchr(b'\n', rest).ok_or_else(|| bad("the seal is missing or incomplete".into()))?;
@@ -190,7 +191,8 @@ pub enum BadLog {
 
 /// Returns the batches of a log, each with its byte range. The iterator ends after the first error.
 pub fn batches(log: &[u8]) -> impl Iterator<Item = Result<(Range<usize>, Batch), BadLog>> {
-    let (mut start, mut line) = (0, 1);
+    let mut start = 0;
+    let mut line = 1;
     std::iter::from_fn(move || {
         let rest = &log[start..];
         if rest.is_empty() {

@@ -1,10 +1,10 @@
 //! Names of conflict copies. For example, `notes.txt` becomes `notes.sync-conflict-1a2b3c4d-5e6f7a8.txt`. The name contains eight digits of
 //! the content id, and seven digits of the id of the device that wrote the content.
 
+use netbelt_wire::{hex, mutant};
+
 use super::entry::Entry;
 use super::path::{MAX_NAME, RelPath};
-use netbelt_wire::hex;
-use netbelt_wire::mutant;
 
 const MARK: &[u8] = b".sync-conflict-";
 
@@ -77,7 +77,7 @@ impl<'a> Name<'a> {
         let is_copy = rest[digits] == b'-'
             && [8, 16, 32, 64].contains(&digits)
             && device.iter().all(u8::is_ascii_hexdigit)
-            && (extension.is_empty() || extension[0] == b'.' && extension.len() <= MAX_EXTENSION);
+            && (extension.is_empty() || (extension[0] == b'.' && extension.len() <= MAX_EXTENSION));
         is_copy.then_some(Self { stem: &name[..mark], copy: Some((digits, device)), extension })
     }
 

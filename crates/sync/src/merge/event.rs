@@ -187,7 +187,9 @@ impl Writer {
         out.write_str(&self.time_field)?;
         if let [first, rest @ ..] = &change.replaces[..] {
             put_id(out, r#","replaces":["#, &first.0);
-            rest.iter().for_each(|id| put_id(out, ",", &id.0));
+            for id in rest {
+                put_id(out, ",", &id.0);
+            }
             out.write_char(']')?;
         }
         put_bytes(out, "from", change.moved_from.as_ref().map_or(&[], RelPath::as_bytes))?;
@@ -246,9 +248,9 @@ impl Event {
 }
 
 fn put_id(out: &mut BytesMut, before: &str, id: &[u8; 32]) {
-    [before.as_bytes(), b"\"", encode_hex(id).as_flattened(), b"\""]
-        .iter()
-        .for_each(|part| out.extend_from_slice(part));
+    for part in &[before.as_bytes(), b"\"", encode_hex(id).as_flattened(), b"\""] {
+        out.extend_from_slice(part);
+    }
 }
 
 /// Writes the field `name` if the bytes are UTF-8, and otherwise `name_b64`.

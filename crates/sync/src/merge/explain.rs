@@ -64,7 +64,8 @@ impl Tree {
         let (same, others): (Vec<u32>, Vec<u32>) =
             heads.iter().partition(|head| self.records.are_alike(winner, **head));
         let Some(second) = others.last() else { return Why::Agreed(ids(&same)) };
-        let (a, b) = (self.records.rank(winner), self.records.rank(*second));
+        let a = self.records.rank(winner);
+        let b = self.records.rank(*second);
         let rule = match () {
             () if self.records[*second].node.is_none() => Rule::ExistsOverDelete,
             () if a.0 != b.0 => Rule::DirectoryFirst,

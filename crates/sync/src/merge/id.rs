@@ -27,7 +27,8 @@ fn decode_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
         }
         values
     };
-    let (mut bytes, mut all) = ([0; N], 0);
+    let mut bytes = [0; N];
+    let mut all = 0;
     for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().as_chunks::<2>().0) {
         let [high, low] = pair.map(|digit| VALUES[digit as usize]);
         *byte = high << 4 | low;
@@ -39,7 +40,9 @@ fn decode_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
 pub(super) fn encode_hex(bytes: &[u8; 32]) -> [[u8; 2]; 32] {
     let digit = |value: u8| value + if value < 10 { b'0' } else { b'a' - 10 };
     let mut digits = [[0; 2]; 32];
-    digits.iter_mut().zip(bytes).for_each(|(pair, byte)| *pair = [digit(byte >> 4), digit(byte & 15)]);
+    for (pair, byte) in digits.iter_mut().zip(bytes) {
+        *pair = [digit(byte >> 4), digit(byte & 15)];
+    }
     digits
 }
 
@@ -146,7 +149,8 @@ impl FromStr for Author {
 
     fn from_str(text: &str) -> Result<Self, InvalidId> {
         let author = text.split_once('.').and_then(|(device, life)| {
-            let (device, life) = (DeviceId(decode_hex(device)?), decode_hex(life)?);
+            let device = DeviceId(decode_hex(device)?);
+            let life = decode_hex(life)?;
             Some(Self { device, incarnation: u64::from_be_bytes(life) })
         });
         author.ok_or_else(|| InvalidId::new(text, 80))

@@ -54,7 +54,7 @@ impl History {
             let by_itself = |record: &Record| record.moved_from.as_deref().filter(|_| record.path == *path).cloned();
             let with_directory = |record: &Record| {
                 let parents = |(from, to): &(RelPath, RelPath)| {
-                    from.parent().zip(to.parent()).filter(|_| from.name() == to.name())
+                    if from.name() == to.name() { from.parent().zip(to.parent()) } else { None }
                 };
                 let first = parents(&(record.moved_from.as_deref()?.clone(), record.path.clone()));
                 let (from, to) = std::iter::successors(first, parents)

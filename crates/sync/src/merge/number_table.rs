@@ -23,7 +23,8 @@ impl NumberTable {
     /// Returns the number of old pairs below `pair`. Keys are spread evenly, so interpolation touches less memory than a binary search.
     fn position(&self, pair: (u32, u32)) -> usize {
         const MARGIN: usize = 8;
-        let (len, mut guess) = (self.sorted.len(), 0);
+        let len = self.sorted.len();
+        let mut guess = 0;
         for _ in 0..3 {
             let Some(found) = self.sorted.get(guess) else { return 0 };
             let distance = ((i128::from(pair.0) - i128::from(found.0)) * len as i128) >> 32;

@@ -1,12 +1,12 @@
 //! The stored form of a history. It has no events, but says which of them must be read from the log.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use netbelt_wire::WireError;
 
 use super::history::{Branch, History};
 use super::id::{Author, DeviceId, WallTime};
 use super::record::{EventStatus, Record};
 use super::unload::WrongLog;
-use netbelt_wire::WireError;
 
 /// The states of an event, by their code: unloaded, or its status and whether it lost a conflict that is resolved.
 const STATES: [Option<(EventStatus, bool)>; 5] = [
@@ -26,8 +26,11 @@ pub(crate) struct Outline {
 
 impl Outline {
     pub(crate) fn encode(history: &History, out: &mut BytesMut) {
-        let (tree, mut prefixes) = (&history.tree, vec![0; history.count()]);
-        history.ids.iter().for_each(|(prefix, number)| prefixes[number as usize] = prefix);
+        let tree = &history.tree;
+        let mut prefixes = vec![0; history.count()];
+        for (prefix, number) in history.ids.iter() {
+            prefixes[number as usize] = prefix;
+        }
         out.put_u32(history.batches.len() as u32);
         let mut first = 0;
         for (last, position) in &history.batches {
@@ -46,12 +49,16 @@ impl Outline {
                 out.put_u8(STATES.iter().position(|other| *other == state).expect("a resolved event is replaced") as u8);
                 out.put_u32(prefixes[number as usize]);
                 out.put_u32(tree.records.replaces(number).len() as u32);
-                tree.records.replaces(number).iter().for_each(|replaced| out.put_u32(*replaced));
+                for replaced in tree.records.replaces(number) {
+                    out.put_u32(*replaced);
+                }
             }
             first = last + 1;
         }
         out.put_u32(history.tombstones.iter().count() as u32);
-        history.tombstones.iter().flat_map(|(key, number)| [key, number]).for_each(|value| out.put_u32(value));
+        for value in history.tombstones.iter().flat_map(|(key, number)| [key, number]) {
+            out.put_u32(value);
+        }
         for (content, time) in &history.unloaded_versions {
             out.put_u64(*content);
             out.put_i64(time.0);
@@ -61,7 +68,10 @@ impl Outline {
     pub(crate) fn decode(mut from: &[u8]) -> Result<Self, WireError> {
         let below =
             |value: u32, end: usize| if (value as usize) < end { Ok(value) } else { Err(WireError::Bad("number")) };
-        let (mut history, mut states, mut ids, mut replaces) = (History::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut history = History::new();
+        let mut states = Vec::new();
+        let mut ids = Vec::new();
+        let mut replaces = Vec::new();
         for _ in 0..from.try_get_u32()? {
             let branch = below(from.try_get_u32()?, history.branches.len() + 1)?;
             if branch as usize == history.branches.len() {

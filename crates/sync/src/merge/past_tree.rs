@@ -32,7 +32,9 @@ impl Tree {
 
     /// Returns the tree with these entries in place of its own. Only its paths and entries are meaningful.
     pub(crate) fn overruled(mut self, entries: impl IntoIterator<Item = (RelPath, Option<Entry>)>) -> Self {
-        entries.into_iter().for_each(|(path, entry)| self.overrule(&path, entry));
+        for (path, entry) in entries {
+            self.overrule(&path, entry);
+        }
         self.update();
         self
     }
@@ -46,7 +48,8 @@ impl History {
             Moment::At(time) => records.iter().map(|record| record.time <= time).collect(),
             Moment::After(event) => {
                 let number = self.number(&event)?;
-                let (author, time) = (self.author(number), records[number].time);
+                let author = self.author(number);
+                let time = records[number].time;
                 let is_of_it = |at: &u32| records[*at].time == time && self.author(*at) == author;
                 let last = (number..records.len() as u32).rev().find(is_of_it).expect("it is one of them");
                 vec![true; last as usize + 1]
@@ -57,10 +60,13 @@ impl History {
         for number in (0..is_included.len() as u32).rev() {
             if is_included[number as usize] {
                 let before = records.replaces(number).iter().copied().chain(self.previous(number));
-                before.for_each(|before| is_included[before as usize] = true);
+                for before in before {
+                    is_included[before as usize] = true;
+                }
             }
         }
-        let (mut past, mut numbers) = (Tree::default(), vec![0; is_included.len()]);
+        let mut past = Tree::default();
+        let mut numbers = vec![0; is_included.len()];
         for (number, record) in
             records.iter().enumerate().take(is_included.len()).filter(|(number, _)| is_included[*number])
         {
@@ -84,7 +90,7 @@ impl History {
         let is_same = |event: &Event| {
             let is_near = std::mem::replace(&mut next, event.time).0.abs_diff(event.time.0) < 60_000_000_000;
             let are_deletes = event.change.entry.is_none() && last.change.entry.is_none();
-            event.author == last.author && (are_deletes && is_near || event.time == last.time)
+            event.author == last.author && ((are_deletes && is_near) || event.time == last.time)
         };
         Some(Moment::Before(latest.take_while(is_same).last().map_or(last.id, |event| event.id)))
     }

@@ -153,8 +153,10 @@ impl RelPath {
 impl Ord for RelPath {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        let (a, b) = (self.as_bytes(), other.as_bytes());
-        let (len, at) = (a.len().min(b.len()), common_prefix(a, b));
+        let a = self.as_bytes();
+        let b = other.as_bytes();
+        let len = a.len().min(b.len());
+        let at = common_prefix(a, b);
         let rank = |byte| if byte == b'/' { 0 } else { byte }; // no path has a zero byte
         if at == len { a.len().cmp(&b.len()) } else { rank(a[at]).cmp(&rank(b[at])) }
     }
@@ -193,7 +195,9 @@ impl fmt::Display for RelPath {
             for char in chunk.valid().chars() {
                 if char.is_control() { write!(f, "{}", char.escape_default())? } else { write!(f, "{char}")? }
             }
-            chunk.invalid().iter().try_for_each(|byte| write!(f, "\\x{byte:02x}"))?;
+            for byte in chunk.invalid() {
+                write!(f, "\\x{byte:02x}")?;
+            }
         }
         Ok(())
     }

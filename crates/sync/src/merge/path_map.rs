@@ -4,7 +4,8 @@
 use std::cmp::Ordering;
 use std::fmt;
 use std::ops::Index;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use super::path::RelPath;
 
@@ -31,7 +32,9 @@ impl<V> PathMap<V> {
         let leaf = used.map_or_else(|| self.leaves.partition_point(starts_before).max(1) - 1, |used| hints[used]);
         if used != Some(0) {
             hints = [leaf, hints[0], hints[if used == Some(1) { 2 } else { 1 }]];
-            self.hints.iter().zip(hints).for_each(|(hint, leaf)| hint.store(leaf, Relaxed));
+            for (hint, leaf) in self.hints.iter().zip(hints) {
+                hint.store(leaf, Relaxed);
+            }
         }
         leaf
     }
@@ -46,7 +49,8 @@ impl<V> PathMap<V> {
     }
 
     fn search_beside_last(&self, path: &RelPath) -> Option<(usize, Result<usize, usize>)> {
-        let (leaf, at) = (self.hints[0].load(Relaxed), self.position.load(Relaxed));
+        let leaf = self.hints[0].load(Relaxed);
+        let at = self.position.load(Relaxed);
         let pairs = self.leaves.get(leaf)?;
         let beside = match path.cmp(&pairs.get(at)?.0) {
             Ordering::Equal => return Some((leaf, Ok(at))),
@@ -168,7 +172,9 @@ mod tests {
     #[test]
     #[ignore = "slow"]
     fn map_equals_a_b_tree_while_it_fills_and_empties() {
-        let (mut map, mut model, mut rng) = (PathMap::default(), BTreeMap::new(), ChaCha8Rng::seed_from_u64(1));
+        let mut map = PathMap::default();
+        let mut model = BTreeMap::new();
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
         for step in 0..20_000 {
             let names: Vec<_> =
                 (0..=rng.next_u32() % 3).map(|_| ["a", "a-", "b"][rng.next_u32() as usize % 3]).collect();

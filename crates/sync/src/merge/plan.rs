@@ -6,11 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 
+use netbelt_wire::mutant;
+
 use super::entry::Entry;
 use super::id::EventId;
 use super::path::RelPath;
 use super::tree::Tree;
-use netbelt_wire::mutant;
 
 /// A file, directory or link on the disk whose current state is already recorded in the event log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,9 +87,13 @@ pub fn plan(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> Vec<S
     };
     let mut planner = Planner { tree, disk, slots: paths.iter().map(place).collect(), steps: Vec::new() };
 
-    let (mut directories, mut files, mut late, mut obsolete) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let mut directories = Vec::new();
+    let mut files = Vec::new();
+    let mut late = Vec::new();
+    let mut obsolete = Vec::new();
     for (nth, place) in planner.slots.iter().enumerate() {
-        let (want, have) = (place.want, place.have());
+        let want = place.want;
+        let have = place.have();
         match want {
             Some(want) if have.is_some_and(|have| want.is_alike(have)) => continue,
             Some(want) if want.is_directory() => directories.push(nth),
@@ -105,11 +110,21 @@ pub fn plan(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> Vec<S
 
     planner.update_metadata();
     planner.find_moves(&obsolete, &files);
-    directories.iter().for_each(|nth| planner.clear(*nth));
-    directories.iter().for_each(|nth| planner.install(*nth, None));
-    files.iter().for_each(|nth| planner.fill_chain(*nth));
-    obsolete.iter().rev().for_each(|nth| planner.remove(*nth));
-    late.iter().for_each(|nth| planner.install(*nth, None));
+    for nth in &directories {
+        planner.clear(*nth);
+    }
+    for nth in &directories {
+        planner.install(*nth, None);
+    }
+    for nth in &files {
+        planner.fill_chain(*nth);
+    }
+    for nth in obsolete.iter().rev() {
+        planner.remove(*nth);
+    }
+    for nth in &late {
+        planner.install(*nth, None);
+    }
     planner.steps
 }
 
@@ -194,7 +209,8 @@ impl<D: Disk> Planner<'_, D> {
         for to in files.iter().copied() {
             let Some(Entry::File { content, .. }) = self.slots[to].want else { continue };
             if let Some(from) = contents.get_mut(content).and_then(VecDeque::pop_front) {
-                (self.slots[to].source, self.slots[from].target) = (Some(from), Some(to));
+                self.slots[to].source = Some(from);
+                self.slots[from].target = Some(to);
             }
         }
     }
@@ -212,7 +228,8 @@ impl<D: Disk> Planner<'_, D> {
             return self.rename(nth, to, None);
         }
         if let Some(to) = target {
-            (self.slots[to].source, self.slots[nth].target) = (None, None);
+            self.slots[to].source = None;
+            self.slots[nth].target = None;
         }
         self.steps.push(Step::Remove { path: path.clone(), was: was.clone() });
     }
@@ -251,7 +268,8 @@ impl<D: Disk> Planner<'_, D> {
             instead_of: instead_of.cloned(),
             heads: self.tree.heads(path),
         });
-        (self.slots[from].is_emptied, self.slots[to].is_filled) = (true, true);
+        self.slots[from].is_emptied = true;
+        self.slots[to].is_filled = true;
     }
 
     fn install(&mut self, nth: usize, instead_of: Option<&Entry>) {

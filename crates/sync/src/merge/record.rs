@@ -2,11 +2,12 @@
 
 use std::ops::{Index, IndexMut};
 
+use netbelt_wire::mutant;
+
 use super::entry::{Entry, Node};
 use super::event::Event;
 use super::id::{ContentId, EventId, WallTime};
 use super::path::RelPath;
-use netbelt_wire::mutant;
 
 /// The fields of an event that are needed to compute the file tree.
 #[derive(Clone, Debug)]

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use netbelt_wire::{Wire, WireError, take};
 
 use super::id::{Author, DeviceId, EventId};
-use netbelt_wire::{Wire, WireError, take};
 
 /// A sample of the event ids that a peer has, grouped by author. Another peer uses it to find the last event that both peers have, or a
 /// slightly older one. This works because an author's events form chains, and a peer never has an event without its predecessors. For each
@@ -30,7 +30,9 @@ impl Wire for Known {
             out.put_slice(&author.device.0);
             out.put_u64(author.incarnation);
             out.put_u16(u16::try_from(ids.len()).expect("few branches are told"));
-            ids.iter().for_each(|id| out.put_slice(&id.0));
+            for id in ids {
+                out.put_slice(&id.0);
+            }
         }
     }
 

@@ -18,10 +18,12 @@ pub struct InvalidTime;
 /// Prints 0, 3, 6 or 9 decimal places: the fewest that represent the time exactly.
 impl fmt::Display for WallTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (seconds, nanos) = (self.0.div_euclid(SECOND), self.0.rem_euclid(SECOND));
+        let seconds = self.0.div_euclid(SECOND);
+        let nanos = self.0.rem_euclid(SECOND);
         let (year, month, day) = date_from_days(seconds.div_euclid(DAY));
-        let (hour, minute, second) =
-            (seconds.rem_euclid(DAY) / 3600, seconds.rem_euclid(3600) / 60, seconds.rem_euclid(60));
+        let hour = seconds.rem_euclid(DAY) / 3600;
+        let minute = seconds.rem_euclid(3600) / 60;
+        let second = seconds.rem_euclid(60);
         write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}")?;
         match nanos {
             0 => {}
@@ -49,7 +51,8 @@ fn parse(text: &[u8]) -> Option<WallTime> {
     let (time, fraction) = text.strip_suffix(b"Z")?.split_at_checked(19)?;
     let [year, month, day, hour, minute, second] =
         [&time[..4], &time[5..7], &time[8..10], &time[11..13], &time[14..16], &time[17..]].map(number);
-    let (date_is, day) = ((year?, month?, day?), days_from_date(year?, month?, day?));
+    let date_is = (year?, month?, day?);
+    let day = days_from_date(year?, month?, day?);
     let is_time = [4, 7, 10, 13, 16].map(|at| time[at]) == *b"--T::" && hour? < 24 && minute? < 60 && second? < 60;
     // An invalid date such as 30 February converts back to a different date.
     if !is_time || date_from_days(day) != date_is {
@@ -71,7 +74,8 @@ fn parse(text: &[u8]) -> Option<WallTime> {
 /// have 146,097 days.
 pub(crate) const fn date_from_days(days: i64) -> (i64, i64, i64) {
     let since_march_of_0 = days + 719_468;
-    let (era, day) = (since_march_of_0.div_euclid(146_097), since_march_of_0.rem_euclid(146_097));
+    let era = since_march_of_0.div_euclid(146_097);
+    let day = since_march_of_0.rem_euclid(146_097);
     let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
     let day = day - (365 * year + year / 4 - year / 100);
     let month = (5 * day + 2) / 153;
@@ -83,7 +87,8 @@ pub(crate) const fn date_from_days(days: i64) -> (i64, i64, i64) {
 /// Converts a date to days since 1970-01-01.
 const fn days_from_date(year: i64, month: i64, day: i64) -> i64 {
     let year = year - (month <= 2) as i64;
-    let (era, year) = (year.div_euclid(400), year.rem_euclid(400));
+    let era = year.div_euclid(400);
+    let year = year.rem_euclid(400);
     let month = if month > 2 { month - 3 } else { month + 9 };
     era * 146_097 + year * 365 + year / 4 - year / 100 + (153 * month + 2) / 5 + day - 1 - 719_468
 }

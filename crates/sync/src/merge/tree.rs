@@ -79,7 +79,7 @@ impl Tree {
 
     /// Returns the events that the next change of `path` will replace, sorted by id. The result includes delete events.
     pub fn heads(&self, path: &RelPath) -> Vec<EventId> {
-        self.path_states.get(path).map(|place| self.heads_in(path, place)).unwrap_or_default()
+        self.path_states.get(path).map_or_default(|place| self.heads_in(path, place))
     }
 
     fn heads_in(&self, path: &RelPath, place: &PathState) -> Vec<EventId> {

@@ -10,11 +10,12 @@
 use std::collections::BTreeSet;
 use std::mem;
 
+use netbelt_wire::mutant;
+
 use super::copy_name;
 use super::path::RelPath;
 use super::record::{EventStatus, Record, Records};
 use super::tree::{ConflictState, Occupant, PathState, Tree};
-use netbelt_wire::mutant;
 
 /// Events that become conflict copies, each with the path of its copy.
 type ConflictCopies = BTreeSet<(u32, RelPath)>;
@@ -89,7 +90,9 @@ impl Tree {
         for own in self.path_states[path].live_events.iter() {
             let is_copy = copies.range((*own, RelPath::root())..).next().is_some_and(|(number, _)| number == own);
             let node = self.records[*own].node.as_mut();
-            node.into_iter().for_each(|node| node.copy_of = is_copy.then(|| path.clone()));
+            if let Some(node) = node {
+                node.copy_of = is_copy.then(|| path.clone());
+            }
         }
         let conflict = self.conflict_states.entry(path.clone()).or_default();
         let before = mem::replace(&mut conflict.outgoing_copies, copies.clone());

@@ -72,7 +72,7 @@ impl History {
         let mut goes = vec![false; self.count()];
         for (number, record) in tree.records.numbered() {
             goes[number as usize] =
-                record.status == EventStatus::Replaced || record.node.is_none() && is_vacant(&record.path);
+                record.status == EventStatus::Replaced || (record.node.is_none() && is_vacant(&record.path));
         }
 
         let resolved = tree.conflict_states.values().flat_map(|conflict| &conflict.resolved_events).copied();
@@ -141,7 +141,8 @@ impl History {
             Recall::All => (0..self.count() as u32).collect(),
             Recall::Ids(ids) => ids.iter().flat_map(with_id).collect(),
             Recall::Ancestors(ids) => {
-                let (mut open, mut seen) = (self.candidates(Recall::Ids(ids)), BTreeSet::new());
+                let mut open = self.candidates(Recall::Ids(ids));
+                let mut seen = BTreeSet::new();
                 while let Some(number) = open.pop() {
                     if seen.insert(number) {
                         open.extend(self.tree.records.replaces(number));
@@ -173,7 +174,8 @@ impl History {
     ) -> Result<(), E> {
         while let Some(first) = numbers.first() {
             let batch = self.batch_of(*first);
-            let (text, (last, _)) = (read(batch)?, self.batches[batch]);
+            let text = read(batch)?;
+            let (last, _) = self.batches[batch];
             let starts: Vec<_> = [0].into_iter().chain(memchr::memchr_iter(b'\n', &text).map(|end| end + 1)).collect();
             let (here, rest) = numbers.split_at(numbers.partition_point(|number| *number <= last));
             for number in here {

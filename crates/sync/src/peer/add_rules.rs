@@ -59,7 +59,8 @@ pub(super) fn review_standby(home: &Home, pinned: &[String]) -> Result<(), Error
         return Ok(());
     }
     if !file.exists() {
-        let (file, lines) = (file.display(), lines.join(", "));
+        let file = file.display();
+        let lines = lines.join(", ");
         tracing::warn!("{file} is missing, so the rules of earlier options apply: {lines}. An empty file ends them");
         return Ok(());
     }
@@ -106,7 +107,7 @@ fn append(root: &Path, file: &RelPath, lines: &[String]) -> Result<(), Error> {
 
 /// Fails if a line is a path from the working directory, as a shell completes it. As a rule, it would ignore nothing.
 pub fn check_lines(root: &Path, lines: &[String]) -> Result<(), Error> {
-    let rules = lines.iter().map(|line| line.strip_prefix(IgnoreRules::FORCE).unwrap_or(line));
+    let rules = lines.iter().map(|line| line.trim_prefix(IgnoreRules::FORCE));
     for line in rules.filter(|line| line.trim_end_matches('/').contains('/')) {
         if let (Ok(path), Ok(top)) = (Path::new(line).canonicalize(), root.canonicalize())
             && let Ok(inside) = path.strip_prefix(top)

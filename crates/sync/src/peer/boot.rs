@@ -5,9 +5,10 @@
 
 use std::sync::LazyLock;
 
-use crate::merge::WallTime;
 use netbelt_base::helpers::unix_time;
 use netbelt_os::machine::{boot_id, uptime};
+
+use crate::merge::WallTime;
 
 /// Two measurements of one boot time differ by less than this many nanoseconds.
 const TOLERANCE: u64 = 1_000_000;

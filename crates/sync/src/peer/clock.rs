@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use crate::merge::WallTime;
 use netbelt_base::helpers::unix_time;
+
+use crate::merge::WallTime;
 
 pub(super) fn wall_time() -> WallTime {
     WallTime(i64::try_from(unix_time().as_nanos()).unwrap_or(i64::MAX))

@@ -70,7 +70,8 @@ impl Action {
 /// Returns the files of `own` that must be read, because they may equal those of `other`.
 pub(super) fn undecided(own: &Survey, other: &Survey) -> Vec<RelPath> {
     let is_undecided = |path: &RelPath, state: &PathState| {
-        let (own, other) = (state.on_disk()?, other.paths.get(path)?.on_disk()?);
+        let own = state.on_disk()?;
+        let other = other.paths.get(path)?.on_disk()?;
         Some(own.content()? == UNREAD && size_of(own) == size_of(other) && !are_alike(own, other))
     };
     own.paths
@@ -130,7 +131,9 @@ impl<'a> Candidate<'a> {
 /// Returns the actions in the order of their paths. The version of the `preferred` directory wins a conflict.
 pub(super) fn compare(sides: [(&Survey, Role); 2], preferred: Option<Where>) -> Vec<Action> {
     let paths: BTreeSet<_> = sides.iter().flat_map(|(survey, _)| survey.paths.keys()).collect();
-    let (absent, mut actions, mut parents) = (PathState::default(), Vec::new(), BTreeSet::new());
+    let absent = PathState::default();
+    let mut actions = Vec::new();
+    let mut parents = BTreeSet::new();
     for path in paths.into_iter().rev() {
         let [here, there] = [Where::Here, Where::There].map(|at| {
             let (survey, role) = sides[at as usize];
@@ -148,8 +151,8 @@ pub(super) fn compare(sides: [(&Survey, Role); 2], preferred: Option<Where>) -> 
             let is_alike = before.zip(result).is_some_and(|(before, result)| are_alike(before, result));
             let is_unknown = own.state.is_changed || !other.has_events_of(own);
             // Equal files that meet for the first time only agree on their attributes.
-            let stays = own.at == winner.at && before == result
-                || is_alike && (before == result || is_unknown && own.role == Role::Peer)
+            let stays = (own.at == winner.at && before == result)
+                || (is_alike && (before == result || (is_unknown && own.role == Role::Peer)))
                 || before.or(result).is_none();
             if !stays {
                 let is_directory = result.or(before).is_some_and(Entry::is_directory);

@@ -3,7 +3,6 @@
 //! A dead connection must not delay a new one. The side whose network has changed closes its connections and connects again. The other side
 //! cannot see that its connection is dead, so it switches to a new connection as soon as the peer evidently uses that one.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -13,6 +12,9 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use netbelt_base::backoff::Backoff;
+use netbelt_base::tcp;
+use netbelt_os::lock::Mutex;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
@@ -31,8 +33,6 @@ use super::roaming::{Network, NetworkChange};
 use crate::engine::{Bundle, Packet};
 use crate::merge::DeviceId;
 use crate::peer::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
-use netbelt_base::backoff::Backoff;
-use netbelt_base::tcp;
 
 /// The greeting that both sides send at the start of a connection.
 const PROTOCOL: &str = "netbelt sync-peer 1\n";
@@ -155,7 +155,8 @@ impl Connections {
     /// Connects to `addr`, and reconnects forever. `is_named` is true if the user gave the address. Otherwise the address was
     /// stored at pairing, and may be outdated.
     pub(super) async fn keep_connected(&self, addr: &str, is_named: bool) {
-        let (mut backoff, mut network_changes) = (Backoff::new(RECONNECT_BACKOFF), self.network_changes());
+        let mut backoff = Backoff::new(RECONNECT_BACKOFF);
+        let mut network_changes = self.network_changes();
         self.last_errors().insert(addr.to_owned(), Miss::Unreachable("no answer yet".to_owned()));
         loop {
             let began = Instant::now();
@@ -236,7 +237,8 @@ impl Connections {
             .with_retries(3);
         SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
         netbelt_os::tcp::set_user_timeout(&stream, SEND_TIMEOUT)?;
-        let (local, mut network_changes) = (stream.local_addr()?.ip(), self.network_changes());
+        let local = stream.local_addr()?.ip();
+        let mut network_changes = self.network_changes();
         let shaken = self.shake_hands(&mut stream, end, HANDSHAKE_TIMEOUT);
         let CompletedHandshake { state, admitted: peer, .. } =
             unless_broken(&mut network_changes, local, shaken).await??;
@@ -369,7 +371,8 @@ impl Connections {
         let cut = CancellationToken::new();
         let Some(connection) = self.register(peer, is_preferred, local, cut.clone()) else { return Ok(()) };
         let (messages, queue) = unbounded_channel();
-        let (bytes, takes_bundles) = (Arc::new(AtomicUsize::new(Packet::Offer.size())), AtomicBool::new(false));
+        let bytes = Arc::new(AtomicUsize::new(Packet::Offer.size()));
+        let takes_bundles = AtomicBool::new(false);
         let _ = messages.send(vec![Packet::Offer]); // `queue` is open
         let outbox = Outbox { connection, messages, bytes: Arc::clone(&bytes), disconnect: cut.clone() };
         let _ = self.to_engine.send(Input::Joined { peer, outbox }); // if the engine has stopped, `queue` closes

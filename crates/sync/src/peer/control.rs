@@ -13,6 +13,9 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
+use netbelt_base::line_reader::{Line, LineReader};
+use netbelt_base::tcp::{self, Acceptor, Listen};
+use netbelt_wire::defaults::BACKLOG;
 use rustix::io::Errno;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -31,9 +34,6 @@ use super::request::{Request, Response};
 use super::socket_path::{SHORT_DIRECTORY, SocketPath};
 use super::status::SyncStatus;
 use crate::peer::noise::End;
-use netbelt_base::line_reader::{Line, LineReader};
-use netbelt_base::tcp::{self, Acceptor, Listen};
-use netbelt_wire::defaults::BACKLOG;
 
 /// Maximum size of a request. A path has up to 32 KiB, and hexadecimal encoding doubles its size.
 const MAX_REQUEST_BYTES: usize = 128 << 10;
@@ -92,7 +92,8 @@ struct Listener {
 
 impl Listener {
     fn on_disk(dir: &Path) -> io::Result<Self> {
-        let (path, socket) = (SocketPath::of(dir)?, new_socket()?);
+        let path = SocketPath::of(dir)?;
+        let socket = new_socket()?;
         let _ = fs::remove_file(&path); // remove the stale socket of an earlier process
         if let Err(error) = socket.bind(&SockAddr::unix(&path)?) {
             let _ = fs::remove_file(&path); // some FUSE drivers leave a regular file
@@ -279,7 +280,8 @@ pub(super) async fn tunnel(home: &Home) -> Option<UnixStream> {
 
 /// Sends a request to the process that synchronises the directory. Returns `None` if no process holds the lock of the directory.
 pub async fn send<T: DeserializeOwned>(home: &Home, request: &Request) -> Result<Option<Response<T>>, Error> {
-    let (dir, deadline) = (&home.base, Instant::now() + START_TIMEOUT);
+    let dir = &home.base;
+    let deadline = Instant::now() + START_TIMEOUT;
     let no_answer = |error| Error::NoAnswer(home.root.clone(), Some(error));
     loop {
         match connect(dir).await.map_err(no_answer)? {

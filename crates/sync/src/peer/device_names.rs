@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use netbelt_wire::hex;
+
 use super::error::Error;
 use super::home::Home;
 use crate::merge::{DeviceId, Event, EventId, WallTime};
-use netbelt_wire::hex;
 
 /// The names that the user has given to peers, and the id of the local device.
 pub struct DeviceNames {

@@ -7,6 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ed25519_dalek::VerifyingKey;
+use netbelt_base::backoff::Backoff;
+use netbelt_base::helpers::or_never;
+use netbelt_base::interfaces::{own_addresses, own_interfaces};
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::if_nametoindex;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
@@ -17,9 +20,6 @@ use super::connect::Connections;
 use super::error::Error;
 use crate::merge::DeviceId;
 use crate::peer::beacon::Beacon;
-use netbelt_base::backoff::Backoff;
-use netbelt_base::helpers::or_never;
-use netbelt_base::interfaces::{own_addresses, own_interfaces};
 
 /// IPv4 multicast group with organisation-local scope, which routers do not forward outside the organisation (RFC 2365).
 const GROUP: Ipv4Addr = Ipv4Addr::new(239, 195, 110, 98);
@@ -107,9 +107,13 @@ impl Group {
 /// with the smaller id connects first. The other peer connects if that does not happen, because the first may hold a dead connection.
 pub async fn discover(connections: Arc<Connections>, port: u16, interface: Option<&str>) -> io::Result<()> {
     let group = Group::join(interface)?;
-    let (mut pauses, mut next, mut buffer) = (Backoff::new(ANNOUNCE_INTERVALS), Instant::now(), [0; 1500]);
-    let (mut last_dialled, mut has_warned) = (BTreeMap::new(), false);
-    let (mut sightings, mut network_changes) = (Sightings::default(), connections.network_changes());
+    let mut pauses = Backoff::new(ANNOUNCE_INTERVALS);
+    let mut next = Instant::now();
+    let mut buffer = [0; 1500];
+    let mut last_dialled = BTreeMap::new();
+    let mut has_warned = false;
+    let mut sightings = Sightings::default();
+    let mut network_changes = connections.network_changes();
     let dial = |peer: DeviceId, addr: SocketAddr, delay: Duration| {
         let connections = Arc::clone(&connections);
         tokio::spawn(async move {
@@ -120,7 +124,8 @@ pub async fn discover(connections: Arc<Connections>, port: u16, interface: Optio
     loop {
         tokio::select! {
             _ = network_changes.changed() => {
-                (pauses, next) = (Backoff::new(ANNOUNCE_INTERVALS), Instant::now());
+                pauses = Backoff::new(ANNOUNCE_INTERVALS);
+                next = Instant::now();
                 // A peer that has not noticed the change has no reason to announce itself soon.
                 for (peer, addr) in &sightings.latest {
                     dial(*peer, *addr, Duration::ZERO);
@@ -142,9 +147,11 @@ pub async fn discover(connections: Arc<Connections>, port: u16, interface: Optio
                     }
                     continue;
                 }
-                let (addr, is_connected, is_first) = (with_port(from, at), connections.is_connected(peer), connections.home.id() < peer);
+                let addr = with_port(from, at);
+                let is_connected = connections.is_connected(peer);
+                let is_first = connections.home.id() < peer;
                 // Answer soon, so that the peer can connect to this device. A peer at a new address may have lost its connection.
-                if sightings.record(peer, addr) || !is_connected && !is_first {
+                if sightings.record(peer, addr) || (!is_connected && !is_first) {
                     next = next.min(Instant::now() + *ANNOUNCE_INTERVALS.start());
                 }
                 // Skip duplicates, because each announcement arrives over both IPv4 and IPv6.

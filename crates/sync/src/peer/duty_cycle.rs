@@ -34,7 +34,8 @@ mod tests {
     #[test]
     #[allow(clippy::disallowed_methods, reason = "the task must take time")]
     fn slow_task_is_not_repeated_at_once() {
-        let (mut duty_cycle, began) = (DutyCycle::default(), Instant::now());
+        let mut duty_cycle = DutyCycle::default();
+        let began = Instant::now();
         assert_eq!(duty_cycle.run(|| std::thread::sleep(Duration::from_millis(201))), Ok(()));
         assert!(duty_cycle.run(|| ()).unwrap_err() >= began + Duration::from_secs(6));
     }

@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
+use netbelt_base::helpers::counted;
+use netbelt_wire::time::Time;
 use serde_json::{Value, json};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -30,8 +32,6 @@ use crate::backup::expiry::REMOVED_FOR_SPACE;
 use crate::engine::{BUNDLE_BYTES, Clock, Copies, Engine, Keep, Message, Notice, Packet, Work};
 use crate::folder::{Change, Disk, IgnoreRules};
 use crate::merge::{DeviceId, RelPath, WallTime};
-use netbelt_base::helpers::counted;
-use netbelt_wire::time::Time;
 
 /// Maximum bytes queued for one peer. The value keeps a fast network busy, but does not delay small messages for long.
 const MAX_QUEUE_BYTES: usize = 2 << 20;
@@ -39,7 +39,7 @@ const MAX_QUEUE_BYTES: usize = 2 << 20;
 const RESCAN_INTERVAL: Duration = Duration::from_secs(3600);
 /// Delay from start-up until old file versions are first removed. After that, they are removed once a day.
 const FIRST_CLEAN_DELAY: Duration = Duration::from_secs(600);
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 /// Maximum number of inputs that are handled in one batch, in addition to the first input.
 const INPUT_BATCH: usize = 1000;
 /// How long the engine takes no input while it writes the contents that it has.
@@ -102,7 +102,8 @@ impl Outbox {
     fn fill(&self, max_bytes: usize, mut next: impl FnMut() -> io::Result<Option<Packet>>) -> io::Result<bool> {
         let mut has_queued = false;
         while self.bytes.load(Ordering::Relaxed) < max_bytes {
-            let (mut group, mut bytes) = (Vec::new(), 0);
+            let mut group = Vec::new();
+            let mut bytes = 0;
             while bytes < BUNDLE_BYTES.min(max_bytes / 2)
                 && let Some(packet) = next()?
             {
@@ -176,21 +177,25 @@ pub(super) fn run(
     mut on_event: impl FnMut(&Event<'_>),
     mut on_status: impl FnMut(SyncStatus),
 ) -> io::Result<()> {
-    let (mut outboxes, mut pending_requests) = (BTreeMap::<DeviceId, Outbox>::new(), Vec::<PendingRequest>::new());
+    let mut outboxes = BTreeMap::<DeviceId, Outbox>::new();
+    let mut pending_requests = Vec::<PendingRequest>::new();
     // With a rate limit, each send queue holds about 100 ms of data, so small messages never wait long in it.
     let max_queue =
         config.rate.map_or(MAX_QUEUE_BYTES, |rate| (rate / 10).clamp(MAX_QUEUE_BYTES / 32, MAX_QUEUE_BYTES));
     let mut recent = RecentNotices::new(config.describe);
     let mut last_in_sync = LastInSync::open(home);
-    let (mut heap, mut left) = (Heap::new(), Left::default());
-    let (mut scan_began, mut paused_until) = (Some(epoch), epoch);
+    let mut heap = Heap::new();
+    let mut left = Left::default();
+    let mut scan_began = Some(epoch);
+    let mut paused_until = epoch;
     let (rules, mut watched_rules) = engine.ignore_rules();
     to_watcher.send(rules);
     let mut overriding = Vec::new();
     warn_of_overriding(rules, &mut overriding, &mut on_event);
     // Until the watcher's first report, only a scan finds changes.
     engine.set_unwatched(BTreeSet::from([RelPath::root()]));
-    let (mut has_watcher, mut has_met_peer) = (false, false);
+    let mut has_watcher = false;
+    let mut has_met_peer = false;
     engine.keep_old_versions(config.keep);
     let mut trusted_clock = TrustedClock::open(home.disk().map_err(io::Error::other)?, clock(epoch));
     engine.trust_clock_until(trusted_clock.trusted());
@@ -204,8 +209,9 @@ pub(super) fn run(
     if config.expects_peer {
         engine.expect_peer();
     }
-    let (mut rescan_at, mut clean_at, mut status_at) =
-        (epoch + RESCAN_INTERVAL, epoch + FIRST_CLEAN_DELAY, epoch + STATUS_INTERVAL);
+    let mut rescan_at = epoch + RESCAN_INTERVAL;
+    let mut clean_at = epoch + FIRST_CLEAN_DELAY;
+    let mut status_at = epoch + STATUS_INTERVAL;
     loop {
         trusted_clock.on_clock(clock(epoch));
         let mut wait = match engine.work(clock(epoch))? {
@@ -249,7 +255,9 @@ pub(super) fn run(
                 tracing::error!("{copy}: {advice}");
             }
             recorded.unwrap_or_else(|error| tracing::error!("{}", (config.explain)(error)));
-            pending_requests.iter_mut().for_each(|request| request.on_notice(&notice));
+            for request in &mut pending_requests {
+                request.on_notice(&notice);
+            }
             on_event(&Event::Notice(&notice));
             recent.push(notice);
         }
@@ -259,9 +267,11 @@ pub(super) fn run(
         {
             on_event(&Event::Scanned { files: engine.files(), took: began.elapsed() });
         }
-        for request in pending_requests.iter_mut().filter(|_| is_idle) {
-            if request.advance(engine)? {
-                wait = Some(Duration::ZERO);
+        if is_idle {
+            for request in &mut pending_requests {
+                if request.advance(engine)? {
+                    wait = Some(Duration::ZERO);
+                }
             }
         }
         let now = (is_idle || Instant::now() >= status_at)
@@ -491,7 +501,7 @@ fn current_status<'a>(
         keeps_attributes: true,
         skipped: engine.troubles().chain(engine.repository_conflicts()).map(with_reason).chain(doubtful).collect(),
         left: left.count(engine, settled),
-        unwatched: engine.unwatched().iter().filter(|_| has_watcher).map(ToString::to_string).collect(),
+        unwatched: if has_watcher { engine.unwatched().iter().map(ToString::to_string).collect() } else { Vec::new() },
     }
 }
 
@@ -512,7 +522,8 @@ mod tests {
             let next = || Ok(Some(Packet::Plain(Message::Content(Bytes::from(vec![0; size])))));
             assert_eq!([(); 2].map(|()| outbox.fill(MAX_QUEUE_BYTES, next).unwrap()), [true, false]);
             assert!((7..=8).contains(&queue.len()), "{size}: {}", queue.len());
-            let (bundle, mut bytes) = (Bundle(queue.try_recv().unwrap()), BytesMut::new());
+            let bundle = Bundle(queue.try_recv().unwrap());
+            let mut bytes = BytesMut::new();
             bundle.encode(&mut bytes);
             assert_eq!(Bundle::decode(bytes.freeze()).unwrap(), bundle);
         }

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use netbelt_base::noise::{Noise, SessionError};
+use netbelt_wire::{Wire, envelope};
 use snow::StatelessTransportState;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::timeout;
 
 use crate::engine::MAX_MESSAGE;
-use netbelt_base::noise::{Noise, SessionError};
-use netbelt_wire::{Wire, envelope};
 
 const HEARTBEAT: Duration = Duration::from_secs(3);
 const MAX_SILENCE: Duration = Duration::from_secs(15);

@@ -9,6 +9,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
+use netbelt_base::atomic_file::AtomicFile;
+use netbelt_base::file_lock::LockedFile;
+use netbelt_os::folder::{give_new_file, open_or_create};
+use netbelt_wire::hex;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use serde::de::DeserializeOwned;
@@ -20,10 +24,6 @@ use crate::backup::catalog::{DIRECTORIES, Ending, Head, Records};
 use crate::engine::{self, Access, Keep, Life, LogError, Past};
 use crate::folder::{Disk, IgnoreRules, is_absent, is_full, reserve};
 use crate::merge::{DeviceId, History};
-use netbelt_base::atomic_file::AtomicFile;
-use netbelt_base::file_lock::LockedFile;
-use netbelt_os::folder::{give_new_file, open_or_create};
-use netbelt_wire::hex;
 
 /// Version of the format of all files in `.sync`.
 const FORMAT: u32 = 1;
@@ -121,7 +121,8 @@ impl Home {
     pub fn init(root: &Path, folder: Option<String>, new_id: bool) -> Result<Self, Error> {
         let home = Self::init_with(root, folder, new_id, None)?;
         if let Some(outer) = outer(root) {
-            let (root, outer) = (root.display(), outer.display());
+            let root = root.display();
+            let outer = outer.display();
             tracing::warn!("{root} is inside the synchronised directory {outer}, so both synchronise its files");
         }
         Ok(home)
@@ -170,7 +171,9 @@ impl Home {
             folder: folder.clone(),
         };
         let at = fs::metadata(root).map_err(cannot("access", root))?;
-        let (inode, device, key_time) = (at.ino(), at.dev(), modified(&own.join("key")));
+        let inode = at.ino();
+        let device = at.dev();
+        let key_time = modified(&own.join("key"));
         let receive_only = source.is_some() || (is_ready && read_folder(root).is_ok_and(|before| before.receive_only));
         let incarnation = entropy()?;
         let folder = Folder {
@@ -255,7 +258,8 @@ impl Home {
         if theirs == self.folder.as_bytes() {
             return Ok(());
         }
-        let (ours, theirs) = (&self.folder, String::from_utf8_lossy(theirs).escape_debug().to_string());
+        let ours = &self.folder;
+        let theirs = String::from_utf8_lossy(theirs).escape_debug().to_string();
         let advice = "change one of them with sync-peer init DIR --folder NAME";
         Err(format!("the folder names '{ours}' and '{theirs}' are different: {advice}"))
     }
@@ -459,7 +463,8 @@ impl Home {
     pub async fn displaced(&self) {
         // Include the inode of the lock file, to detect that `.sync` was removed and created again.
         let place = || {
-            let (at, own) = (fs::metadata(&self.root)?, fs::metadata(self.base.join(".sync/lock"))?);
+            let at = fs::metadata(&self.root)?;
+            let own = fs::metadata(self.base.join(".sync/lock"))?;
             io::Result::Ok((at.dev(), at.ino(), own.ino()))
         };
         let Ok(before) = place() else { return };

@@ -73,7 +73,9 @@ impl Inbox {
     fn flush(&mut self) -> io::Result<()> {
         self.until = None;
         let Some(permit) = self.permit.take() else { return Ok(()) };
-        let (peer, connection, packets) = (self.peer, self.connection, std::mem::take(&mut self.packets));
+        let peer = self.peer;
+        let connection = self.connection;
+        let packets = std::mem::take(&mut self.packets);
         self.to_engine
             .send(Input::Received { peer, connection, packets, permit })
             .map_err(|_| io::ErrorKind::BrokenPipe.into())

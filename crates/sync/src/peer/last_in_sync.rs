@@ -40,7 +40,10 @@ impl LastInSync {
     /// Records that `peers` are in sync with a log of `events` events.
     pub(super) fn record(&mut self, peers: impl Iterator<Item = DeviceId>, events: usize) {
         let changed = peers.filter(|peer| self.events.insert(*peer, events) != Some(events)).count();
-        let Some(file) = self.file.as_ref().filter(|_| changed > 0) else { return };
+        if changed == 0 {
+            return;
+        }
+        let Some(file) = self.file.as_ref() else { return };
         // This follows every change, so it must be cheap: overwrite the file in place, and do not flush it.
         let text: String = self.events.iter().map(|(peer, events)| format!("{peer} {events:020}\n")).collect();
         if let Err(error) = file.write_all_at(text.as_bytes(), 0).and_then(|()| file.set_len(text.len() as u64)) {

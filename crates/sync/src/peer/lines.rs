@@ -25,7 +25,8 @@ pub fn patch(old: &str, new: &str) -> String {
     let changes: Vec<_> = diff.hunks().collect();
     let mut patch = String::new();
     for near in changes.chunk_by(|one, next| next.before.start - one.before.end <= 2 * CONTEXT) {
-        let (first, last) = (&near[0], &near[near.len() - 1]);
+        let first = &near[0];
+        let last = &near[near.len() - 1];
         let above = first.before.start.min(CONTEXT);
         let below = (input.before.len() as u32 - last.before.end).min(CONTEXT);
         let old = first.before.start - above..last.before.end + below;
@@ -67,7 +68,8 @@ mod tests {
     /// Applies `patch` to `old`, and asserts that its context lines and line numbers are correct.
     fn apply(old: &str, patch: &str) -> String {
         let old: Vec<_> = old.split_inclusive('\n').collect();
-        let (mut new, mut at) = (Vec::new(), 0);
+        let mut new = Vec::new();
+        let mut at = 0;
         let patch = patch.replace("\n\\ No newline at end of file\n", "\0");
         for line in patch.split_inclusive(['\n', '\0']) {
             let text = line[1..].trim_end_matches('\0');
@@ -105,7 +107,8 @@ mod tests {
 
         #[test]
         fn diff_marks_only_equal_lines_as_unchanged(old in text(), new in text()) {
-            let (before, after): (Vec<_>, Vec<_>) = (old.split_inclusive('\n').collect(), new.split_inclusive('\n').collect());
+            let before: Vec<_> = old.split_inclusive('\n').collect();
+            let after: Vec<_> = new.split_inclusive('\n').collect();
             let kept = unchanged(&old, &new);
             prop_assert_eq!(kept.len(), before.len());
             prop_assert!(kept.iter().flatten().is_sorted_by(|one, next| one < next));

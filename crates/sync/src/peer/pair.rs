@@ -5,6 +5,10 @@ use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use netbelt_base::helpers::or_never;
+use netbelt_base::noise::Noise;
+use netbelt_base::tcp;
+use netbelt_wire::Wire;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -16,10 +20,6 @@ use super::home::{Home, entropy};
 use crate::merge::DeviceId;
 use crate::peer::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
 use crate::peer::pairing::{Announcement, Code, Pairing, PairingMessage};
-use netbelt_base::helpers::or_never;
-use netbelt_base::noise::Noise;
-use netbelt_base::tcp;
-use netbelt_wire::Wire;
 
 /// The greeting that both sides send at the start of a connection.
 const PROTOCOL: &str = "netbelt sync-peer pair 1\n";
@@ -69,7 +69,8 @@ pub async fn find(
     let mut buffer = [0; 64];
     let mut next = Instant::now();
     // Handshakes run concurrently, so that a client that sends nothing cannot block other clients.
-    let (mut handshakes, mut dialled) = (JoinSet::new(), BTreeSet::new());
+    let mut handshakes = JoinSet::new();
+    let mut dialled = BTreeSet::new();
     loop {
         let announcement = or_never(group.as_ref().map(|group| group.receive(&mut buffer)));
         let has_room = handshakes.len() < MAX_HANDSHAKES;
@@ -87,7 +88,8 @@ pub async fn find(
             (len, from) = announcement => match Announcement::parse(&buffer[..len]) {
                 Some(theirs) if theirs.folder != folder => on_hint(Hint::OtherFolder),
                 Some(theirs) if number < theirs.number && has_room => {
-                    let (home, to) = (home.clone(), with_port(from, theirs.port));
+                    let home = home.clone();
+                    let to = with_port(from, theirs.port);
                     if dialled.insert(to) {
                         handshakes.spawn(async move {
                             let connection = match timeout(HANDSHAKE_TIMEOUT, tcp::connect_to(&[to])).await {
@@ -131,7 +133,8 @@ async fn handshake(home: &Home, mut stream: TcpStream, end: End) -> Result<Pairi
     let shaken = timeout(HANDSHAKE_TIMEOUT, shake_hands(&mut stream, end, &own, admit)).await;
     let CompletedHandshake { state, admitted: peer, binding } =
         shaken.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-    let (seals, opens) = (Noise::new(state.clone(), MAX_MESSAGE_BYTES), Noise::new(state, MAX_MESSAGE_BYTES));
+    let seals = Noise::new(state.clone(), MAX_MESSAGE_BYTES);
+    let opens = Noise::new(state, MAX_MESSAGE_BYTES);
     Ok(PairingConnection { stream, seals, opens, arrived: BytesMut::new(), peer, end, binding })
 }
 
@@ -140,7 +143,8 @@ impl PairingConnection {
     pub async fn agree_on_code(&mut self) -> io::Result<Code> {
         let mut nonce = [0; 16];
         getrandom::fill(&mut nonce).map_err(io::Error::other)?;
-        let ((mut pairing, mut next), mut code) = (Pairing::new(self.end, self.binding, nonce), None);
+        let (mut pairing, mut next) = Pairing::new(self.end, self.binding, nonce);
+        let mut code = None;
         loop {
             if let Some(message) = next {
                 self.send(message).await?;

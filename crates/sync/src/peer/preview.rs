@@ -14,12 +14,14 @@ use crate::merge::{DeviceId, Entry, History, RelPath, WallTime};
 
 /// Returns the paths whose last change some peer may lack.
 fn unsent(home: &Home, history: &History, with: Option<&Target>) -> Result<BTreeSet<RelPath>, Error> {
-    let (in_sync, tree) = (last_in_sync::read(home), history.tree());
+    let in_sync = last_in_sync::read(home);
+    let tree = history.tree();
     let changed = |first: usize, but_by: DeviceId| {
         let events = history.events_from(first).filter(move |event| event.author.device != but_by);
         events.filter(|event| history.is_live(&event.id)).map(|event| event.change.path)
     };
-    let (mut peers, mut unsent) = (home.peers()?, BTreeSet::new());
+    let mut peers = home.peers()?;
+    let mut unsent = BTreeSet::new();
     peers.retain(|_, peer| with.is_none_or(|with| peer.places.iter().any(|place| with.may_be(place))));
     for peer in peers.keys() {
         match in_sync.get(peer) {
@@ -56,7 +58,7 @@ pub fn preview(
         if receives {
             let is_loss = state.is_changed && state.on_disk().is_some();
             actions.push(Action { is_loss, ..Action::new(&path, Where::Here, state.logged()) });
-        } else if differs || direction != Direction::ReceiveOnly && unsent.contains(&path) {
+        } else if differs || (direction != Direction::ReceiveOnly && unsent.contains(&path)) {
             actions.push(Action::new(&path, Where::There, state.on_disk()));
         }
     }

@@ -1,8 +1,8 @@
 //! The bandwidth limit.
 
-use netbelt_os::lock::Mutex;
 use std::time::Duration;
 
+use netbelt_os::lock::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 /// Limits the bytes per second in one direction, across all connections.
@@ -52,7 +52,9 @@ mod tests {
 
     #[test]
     fn rate_limiter_allows_no_burst_after_idle_time() {
-        let (rate, now, seconds) = (RateLimiter::new(Some(1000)), Instant::now(), Duration::from_secs);
+        let rate = RateLimiter::new(Some(1000));
+        let now = Instant::now();
+        let seconds = Duration::from_secs;
         let last = (0..31).map(|_| rate.reserve(now, 100, 1000)).last().unwrap();
         assert_eq!(last - now, seconds(3));
         let later = now + seconds(60);

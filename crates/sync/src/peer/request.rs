@@ -183,7 +183,9 @@ impl PendingRequest {
                 engine.hurry();
                 let call = engine.next_call();
                 let asked = status.peers.keys().filter(|peer| peers.is_empty() || peers.contains(peer));
-                asked.filter_map(|peer| peer.parse().ok()).for_each(|peer| engine.ask_to_scan(peer));
+                for peer in asked.filter_map(|peer| peer.parse().ok()) {
+                    engine.ask_to_scan(peer);
+                }
                 RequestState::Peers { peers, call }
             }
             Request::Restore { path, at } => {
@@ -334,7 +336,7 @@ impl PendingRequest {
             RequestState::Peers { peers, call } => {
                 let Some(now) = status else { return false };
                 let has_reached = |peer: &&String| {
-                    is_idle && now.settled && now.is_in_step(peer)
+                    (is_idle && now.settled && now.is_in_step(peer))
                         || peer.parse().is_ok_and(|peer| engine.has_caught_up(peer, *call))
                 };
                 let peers = now.named_or_connected(peers);
@@ -435,7 +437,9 @@ pub(super) fn past_versions(
     let mut then = path.clone();
     if !path.is_root() && past.at(&path).is_none() && (is_file || at.is_some()) {
         // The path had another name then. The state before a rename has the same content, so the default goes back further.
-        if let Some(moment) = last_edit().filter(|_| at.is_none()) {
+        if let Some(moment) = last_edit()
+            && at.is_none()
+        {
             past = past_at(moment)?;
         }
         then = history.path_in(&past, &path).unwrap_or(then);
@@ -485,14 +489,17 @@ pub(super) fn parse_moment(history: &History, at: &str) -> Result<Moment, String
 
 #[cfg(test)]
 mod tests {
+    use netbelt_wire::hex;
+
     use super::*;
     use crate::sim::net::Net;
-    use netbelt_wire::hex;
 
     #[test]
     fn deleted_directory_comes_back_without_earlier_deletions() {
         let mut net = Net::new(1);
-        ["d/old", "d/kept"].iter().for_each(|at| net.save(0, at, at));
+        for at in &["d/old", "d/kept"] {
+            net.save(0, at, at);
+        }
         for at in ["d/old", "d"] {
             net.run(Duration::from_secs(100));
             net.remove(0, at);
@@ -511,7 +518,11 @@ mod tests {
             net.run(Duration::from_secs(20));
             net.peers[0].engine.as_mut().unwrap().whole_history().unwrap().clone()
         };
-        let first = change(&|net| ["d/s/edited", "d/s/gone", "d/s/same"].iter().for_each(|at| net.save(0, at, "1")));
+        let first = change(&|net| {
+            for at in &["d/s/edited", "d/s/gone", "d/s/same"] {
+                net.save(0, at, "1");
+            }
+        });
         let first = first.events().last().unwrap().id.to_string();
         change(&|net| net.save(0, "d/s/edited", "22"));
         change(&|net| net.save(0, "d/s/edited", "333"));

@@ -12,7 +12,8 @@ pub(super) struct RulesSender(Sender<IgnoreRules>, Arc<Bell>);
 pub(super) struct RulesReceiver(Receiver<IgnoreRules>, Arc<Bell>);
 
 pub(super) fn rules_channel() -> io::Result<(RulesSender, RulesReceiver)> {
-    let ((sender, receiver), bell) = (channel(), Arc::new(Bell::new()?));
+    let (sender, receiver) = channel();
+    let bell = Arc::new(Bell::new()?);
     Ok((RulesSender(sender, Arc::clone(&bell)), RulesReceiver(receiver, bell)))
 }
 

@@ -1,9 +1,9 @@
 //! The synchronisation status of a directory, as it crosses the control socket.
 
-use netbelt_base::helpers::counted;
-use netbelt_base::release::is_too_old;
 use std::collections::{BTreeMap, BTreeSet};
 
+use netbelt_base::helpers::counted;
+use netbelt_base::release::is_too_old;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -96,11 +96,11 @@ impl SyncStatus {
     }
 
     pub fn has_reached(&self, peer: &str) -> bool {
-        self.settled && self.is_in_step(peer) || self.caught_up.contains(peer)
+        (self.settled && self.is_in_step(peer)) || self.caught_up.contains(peer)
     }
 
     fn is_stuck(&self, peer: &str) -> bool {
-        self.settled && self.lacking.contains(peer) || self.stuck.contains(peer)
+        (self.settled && self.lacking.contains(peer)) || self.stuck.contains(peer)
     }
 
     /// Returns true if the synchronisation is stuck with every connected peer. Returns false without peers.

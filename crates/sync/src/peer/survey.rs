@@ -103,11 +103,13 @@ impl Surveyor {
     }
 
     pub(super) fn survey(&self) -> io::Result<Survey> {
-        let (mut survey, tree) = (Survey::default(), self.history.tree());
+        let mut survey = Survey::default();
+        let tree = self.history.tree();
         let Some(disk) = &self.disk else { return Ok(survey) };
         survey.tips.extend(self.history.events().map(|event| (hash(event.author), event.seq)));
         let index = read_index(disk)?;
-        let (mut found, mut open) = (BTreeMap::new(), vec![RelPath::root()]);
+        let mut found = BTreeMap::new();
+        let mut open = vec![RelPath::root()];
         while let Some(directory) = open.pop() {
             let listing = disk.list_each(&directory).inspect_err(|_| survey.unreadable.extend([directory.clone()]));
             let Listing { readable, failed } = listing.unwrap_or_default();
@@ -130,7 +132,8 @@ impl Surveyor {
         let mut paths = self.history.paths();
         paths.extend(found.keys().chain(tree.iter().map(|(path, _)| path)).cloned());
         for path in paths {
-            let (logged, heads) = (tree.at(&path).map(|node| &node.entry), tree.heads(&path));
+            let logged = tree.at(&path).map(|node| &node.entry);
+            let heads = tree.heads(&path);
             let stat = found.get(&path);
             let indexed = index.get(&path).filter(|indexed| stat.is_some() || !indexed.is_dormant);
             let before = indexed.map(|indexed| &indexed.on_disk().entry);
@@ -169,7 +172,8 @@ fn hash(author: Author) -> u64 {
 
 /// Returns the indexed entry unless the user has changed it.
 fn entry_of(disk: &Disk, path: &RelPath, stat: &Stat, indexed: Option<&Indexed>) -> io::Result<Entry> {
-    let (Stat { size, mtime, .. }, mode) = (*stat, stat.mode & 0o777);
+    let Stat { size, mtime, .. } = *stat;
+    let mode = stat.mode & 0o777;
     let entry = match (stat.kind, indexed.map(|indexed| (indexed, &indexed.on_disk().entry))) {
         (_, Some((indexed, before))) if indexed.is_untouched(stat) => return Ok(before.clone()),
         (Kind::Directory, _) => Entry::Directory { mode },
@@ -188,7 +192,8 @@ pub(super) fn content(disk: &Disk, path: &RelPath) -> ContentId {
     let read = || {
         let file = disk.open(path).ok()?;
         let size = disk.stat_file(&file).ok()?.size;
-        let (mut hasher, mut buffer) = (FileHasher::new(size, &Manifest::default()), vec![0; 256 << 10]);
+        let mut hasher = FileHasher::new(size, &Manifest::default());
+        let mut buffer = vec![0; 256 << 10];
         while hasher.work(disk, &file, &mut buffer).ok()? {}
         hasher.finish()
     };

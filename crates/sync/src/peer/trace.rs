@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use netbelt_wire::trace::event::{Flight, Moment, What};
+use netbelt_wire::trace::facts::{Label, Look, facts};
 use serde_json::json;
 
 use super::device_names::{DeviceNames, format_time, short_id};
@@ -10,13 +12,12 @@ use super::error::Error;
 use super::home::Home;
 use super::past::logged_path;
 use crate::merge::{DeviceId, Entry, Event, EventId, RelPath, Rule, Why};
-use netbelt_wire::trace::event::{Flight, Moment, What};
-use netbelt_wire::trace::facts::{Label, Look, facts};
 
 /// Returns the names of the devices, and the history of `path` as a trace. If device B overwrote a version from device A, an arrow from
 /// A to B shows the transfer of that version.
 pub fn trace(path: &RelPath, home: &Home) -> Result<(Vec<String>, Vec<Moment>), Error> {
-    let (history, device_names) = (home.read_log(false)?, DeviceNames::of(home)?);
+    let history = home.read_log(false)?;
+    let device_names = DeviceNames::of(home)?;
     let path = logged_path(&history, path);
     let events: Vec<Event> = history.events().filter(|event| event.change.path == *path).collect();
     if events.is_empty() {
@@ -71,8 +72,11 @@ pub fn trace(path: &RelPath, home: &Home) -> Result<(Vec<String>, Vec<Moment>), 
             Rule::Newer => "it is newer",
             Rule::LargerId => "its id is larger",
         };
-        let (at, text) = (2 * events.len() as u64 + 2, format!("{} wins: {because}", short_id(&winner.id)));
-        lanes.values().for_each(|node| all.push((at, has(*node, winner))));
+        let at = 2 * events.len() as u64 + 2;
+        let text = format!("{} wins: {because}", short_id(&winner.id));
+        for node in lanes.values() {
+            all.push((at, has(*node, winner)));
+        }
         all.push((at, line(at as usize, text)));
         all.push((at + 2, has(lane(winner), winner))); // extend the picture, so that the final state is visible
     }

@@ -23,7 +23,7 @@ const TOLERANCE: Duration = Duration::from_secs(60);
 /// A start within this time after a step back is taken for a reconnection of the same run.
 const SAME_RUN: Duration = Duration::from_secs(3600);
 /// A process that is killed has stored versions for at most this long after its last date.
-const UNDATED_TIME: Duration = Duration::from_secs(25 * 3600);
+const UNDATED_TIME: Duration = Duration::from_hours(25);
 
 /// Follows the clock while an engine runs.
 pub(super) struct TrustedClock<F> {
@@ -72,7 +72,8 @@ impl<F: FileSystem> TrustedClock<F> {
 
     /// The clock has shown `from`, and next `to`.
     fn on_step(&self, from: WallTime, to: WallTime) {
-        let (disk, back) = (&self.disk, date(&self.disk, CLOCK_BACK));
+        let disk = &self.disk;
+        let back = date(&self.disk, CLOCK_BACK);
         let done = match back {
             _ if later(to, TOLERANCE) < from => {
                 note_run(disk, to);
@@ -155,7 +156,8 @@ mod tests {
 
     fn store_version(disk: &SimDisk, text: &str) {
         disk.write_at(&disk.create(&path("old")).unwrap(), text.as_bytes(), 0).unwrap();
-        let (stat, content) = (disk.stat(&path("old")).unwrap(), manifest(text.as_bytes()).content());
+        let stat = disk.stat(&path("old")).unwrap();
+        let content = manifest(text.as_bytes()).content();
         Store::open(disk).unwrap().keep(disk, &path("old"), content, None, (stat.size, stat.mtime)).unwrap();
     }
 

@@ -57,7 +57,8 @@ pub fn verify<E: From<Error>>(
     if home.stores_trees()? {
         return verify_trees(home, differs, progress);
     }
-    let (history, disk) = (home.read_log(true)?, home.disk()?);
+    let history = home.read_log(true)?;
+    let disk = home.disk()?;
     let (rules, _) = IgnoreRules::read(&disk).map_err(home.read_error())?;
     let present = home.source()?.map(|_| Present::read(&disk)).transpose().map_err(home.read_error())?;
     // If a source keeps changing, or a run is cut, the log is ahead of the files. That is no fault, unless the last run needs them.
@@ -80,12 +81,16 @@ pub fn verify<E: From<Error>>(
         };
         index.get(path).is_none_or(|known| !known.on_disk().entry.is_alike(entry)) && (!is_needed || is_restorable())
     };
-    let (mut amount, mut is_damaged) = (Amount::default(), false);
+    let mut amount = Amount::default();
+    let mut is_damaged = false;
     let current = || history.tree().iter().filter(|(path, node)| !rules.is_ignored(path, node.entry.is_directory()));
-    current().filter_map(|(_, node)| size_of(&node.entry)).for_each(|size| amount.add_file(size));
+    for size in current().filter_map(|(_, node)| size_of(&node.entry)) {
+        amount.add_file(size);
+    }
     let mut left = amount;
     for (path, node) in current() {
-        let (before, size) = (left, size_of(&node.entry));
+        let before = left;
+        let size = size_of(&node.entry);
         let mut on_read = |bytes: u64| {
             progress(Amount { bytes: before.bytes.saturating_sub(bytes.min(size.unwrap_or(0))), ..before });
         };
@@ -133,8 +138,12 @@ pub fn verify<E: From<Error>>(
         }
     }
     if present.is_some() {
-        kept::faults(home, &history, &rules)?.iter().try_for_each(|(path, what)| differs(path, what))?;
-        stored::faults(home)?.iter().try_for_each(|what| differs(&RelPath::root(), what))?;
+        for (path, what) in &kept::faults(home, &history, &rules)? {
+            differs(path, what)?;
+        }
+        for what in &stored::faults(home)? {
+            differs(&RelPath::root(), what)?;
+        }
     }
     Ok((amount, is_damaged))
 }
@@ -200,7 +209,8 @@ fn difference(
         (Entry::Symlink { target }, Is::Symlink) => (disk.read_link(path)? != *target).then_some(OTHER_TARGET),
         (Entry::File { size, .. }, Is::File) if stat.size != *size => Some(OTHER_SIZE),
         (Entry::File { content, size, mtime, .. }, Is::File) => {
-            let (file, mut buffer) = (disk.open(path)?, vec![0; 1 << 20]);
+            let file = disk.open(path)?;
+            let mut buffer = vec![0; 1 << 20];
             let mut hasher = FileHasher::new(*size, &Manifest::default());
             let mut read = 0;
             on_read(read);

@@ -50,8 +50,10 @@ fn watch_until_it_fails(
     }
     let mut watcher = Watcher::new(disk, |path| rules.is_ignored(path, true))?;
     // A full scan finds the changes from before the watches existed.
-    let (mut changes, mut unwatched) = (BTreeSet::from([Change::Rules, Change::Tree(RelPath::root())]), None);
-    let (mut tried_at, mut burst) = (Instant::now(), (Instant::now(), 0));
+    let mut changes = BTreeSet::from([Change::Rules, Change::Tree(RelPath::root())]);
+    let mut unwatched = None;
+    let mut tried_at = Instant::now();
+    let mut burst = (Instant::now(), 0);
     loop {
         if let Some(warning) = watcher.warning() {
             tracing::warn!("{warning}");
@@ -66,7 +68,7 @@ fn watch_until_it_fails(
         if burst.1 >= FLOOD_READS {
             std::thread::park_timeout(FLOOD_PAUSE);
         }
-        let timeout = Timespec::try_from(RETRY_INTERVAL).ok().filter(|_| !watcher.is_complete());
+        let timeout = if watcher.is_complete() { None } else { Timespec::try_from(RETRY_INTERVAL).ok() };
         let mut ready = [PollFd::new(&watcher, PollFlags::IN), PollFd::new(new_rules.bell(), PollFlags::IN)];
         match poll(&mut ready, timeout.as_ref()) {
             Ok(_) | Err(Errno::INTR) => {}
@@ -76,7 +78,7 @@ fn watch_until_it_fails(
             !ready[1].revents().is_empty() && new_rules.latest().map(|latest| *rules = latest).is_some();
         let is_ignored = |path: &RelPath| rules.is_ignored(path, true);
         changes = watcher.changes(disk, is_ignored)?;
-        if has_new_rules || !watcher.is_complete() && tried_at.elapsed() >= RETRY_INTERVAL {
+        if has_new_rules || (!watcher.is_complete() && tried_at.elapsed() >= RETRY_INTERVAL) {
             changes.extend(watcher.rewatch(disk, is_ignored)?);
             tried_at = Instant::now();
         }

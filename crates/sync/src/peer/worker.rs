@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
+use netbelt_base::{tcp, threads};
 use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, SetOnce, oneshot, watch};
@@ -12,9 +13,7 @@ use tokio::time::{Instant, timeout};
 use tracing::Span;
 
 use super::add_rules::{pin, review_standby};
-use super::at_rest;
 use super::connect::Connections;
-use super::control;
 use super::engine_thread::{self, Config, Event, Input};
 use super::error::Error;
 use super::home::{DirLock, Home, Start};
@@ -22,12 +21,11 @@ use super::rate::RateLimiter;
 use super::request::Request;
 use super::rules_channel::{RulesReceiver, rules_channel};
 use super::status::SyncStatus;
+use super::{at_rest, control};
 use crate::engine::{Copies, Engine, LogError, Role, Walk};
 use crate::folder::{is_full, reserve};
 use crate::merge::DeviceId;
 use crate::peer::noise::End;
-use netbelt_base::tcp;
-use netbelt_base::threads;
 
 /// How long the synchronisation must be stuck before a wait for it fails.
 pub const BLOCKED_TIMEOUT: Duration = Duration::from_secs(3);
@@ -72,7 +70,9 @@ impl Worker {
         if !netbelt_os::IS_LINUX {
             tracing::info!("a replaced file loses its ACL and resource fork, and only APFS replaces it atomically");
         }
-        let (watched, to_engine, span) = (home.disk()?, worker.to_engine.clone(), Span::current());
+        let watched = home.disk()?;
+        let to_engine = worker.to_engine.clone();
+        let span = Span::current();
         let watch = move || span.in_scope(|| super::watch::watch(&watched, &new_rules, &to_engine));
         threads::spawn("watcher", watch).map_err(spawn_error)?;
         Ok(worker.with_control_socket())
@@ -119,8 +119,11 @@ impl Worker {
         }
         let (to_engine, inbox) = channel();
         let (status_sender, status) = watch::channel(SyncStatus::default());
-        let ((open_now, opened), (ended, end)) = (oneshot::channel(), oneshot::channel());
-        let (own, trusted, disk) = (home.clone(), home.trusted()?, home.disk()?);
+        let (open_now, opened) = oneshot::channel();
+        let (ended, end) = oneshot::channel();
+        let own = home.clone();
+        let trusted = home.trusted()?;
+        let disk = home.disk()?;
         // A copy is read in place of its file, so the owner could neither restore nor replace that file.
         if disk.is_shared() && config.copies != Copies::Never {
             if config.copies == Copies::Always {
@@ -128,7 +131,8 @@ impl Worker {
             }
             config.copies = Copies::Existing;
         }
-        let (epoch, span) = (Instant::now(), Span::current());
+        let epoch = Instant::now();
+        let span = Span::current();
         let work = move || {
             let _span = span.enter();
             let mut freed_last = None;
@@ -164,7 +168,8 @@ impl Worker {
             let _ = ended.send(result); // the `Worker` may have been dropped
         };
         threads::spawn("engine", work).map_err(spawn_error)?;
-        let (home, connections) = (home.clone(), Arc::default());
+        let home = home.clone();
+        let connections = Arc::default();
         Ok((Self { home, config, to_engine, opened, status, end, claim, connections }, new_rules))
     }
 
@@ -180,16 +185,20 @@ impl Worker {
         let all = self.connections(rates);
         let paired = self.home.addrs().unwrap_or_default().into_iter().filter(|addr| !named.contains(addr));
         for addr in named.iter().cloned().chain(paired) {
-            let (connections, is_named) = (Arc::clone(&all), named.contains(&addr));
+            let connections = Arc::clone(&all);
+            let is_named = named.contains(&addr);
             tokio::spawn(async move { connections.keep_connected(&addr, is_named).await });
         }
-        let (roaming, connections, mut acceptor) = (Arc::clone(&all), Arc::clone(&all), tcp::Acceptor::new(listener));
+        let roaming = Arc::clone(&all);
+        let connections = Arc::clone(&all);
+        let mut acceptor = tcp::Acceptor::new(listener);
         tokio::spawn(async move { roaming.follow_network().await });
         tokio::spawn(async move {
             let turns = Arc::new(Semaphore::new(tcp::most_connections(MAX_HANDSHAKES)));
             loop {
                 let turn = Arc::clone(&turns).acquire_owned().await.ok(); // the semaphore is never closed
-                let ((stream, from), connections) = (acceptor.next().await, Arc::clone(&connections));
+                let (stream, from) = acceptor.next().await;
+                let connections = Arc::clone(&connections);
                 tokio::spawn(async move {
                     if let Err(error) = connections.run_connection(stream, End::Listens, turn).await {
                         tracing::info!("{from}: {error}");

@@ -86,12 +86,13 @@ pub(crate) fn run_call<F: FileSystem>(disk: &F, call: &Call) -> io::Result<Strin
         Call::ReadLink(path) => disk.read_link(path).map(|target| target.escape_ascii().to_string()),
         Call::Read(path) => {
             let file = disk.open(path)?;
-            let (size, mut all) = (disk.stat_file(&file)?.size, Vec::new());
+            let size = disk.stat_file(&file)?.size;
+            let mut all = Vec::new();
             while let Some(data) = disk.next_data(&file, all.len() as u64)? {
                 all.resize(data.start as usize, 0);
                 let mut bytes = vec![0; (data.end - data.start) as usize + 1];
                 let read = disk.read_at(&file, &mut bytes, data.start)?;
-                assert!(read == bytes.len() || data.end == size && read + 1 == bytes.len());
+                assert!(read == bytes.len() || (data.end == size && read + 1 == bytes.len()));
                 all.extend_from_slice(&bytes[..bytes.len() - 1]);
             }
             all.resize(size as usize, 0);
@@ -148,7 +149,8 @@ fn compare(real: &Disk, calls: &[Call]) -> Result<(), TestCaseError> {
     let simulated = SimDisk::new(Quirks::default());
     simulated.set_now(WallTime(i64::MAX));
     for call in calls {
-        let (real, simulated) = (run_call(real, call), run_call(&simulated, call));
+        let real = run_call(real, call);
+        let simulated = run_call(&simulated, call);
         let kind = |error: io::Error| (error.kind(), error.raw_os_error());
         prop_assert_eq!(simulated.map_err(kind), real.map_err(kind), "simulated, real: {:?}", call);
     }

@@ -1,11 +1,11 @@
 //! A deterministic in-memory disk with fault injection.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
 use std::sync::{Arc, MutexGuard};
 
+use netbelt_os::lock::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use rustix::io::Errno;
@@ -45,7 +45,10 @@ pub struct Backup(Inodes);
 impl SimDisk {
     /// Creates an empty disk with practically unlimited space. Its clock starts at 0.
     pub fn new(quirks: Quirks) -> Self {
-        let (inodes, now, space, errors) = (Inodes::new(), WallTime(0), 1 << 50, BTreeMap::new());
+        let inodes = Inodes::new();
+        let now = WallTime(0);
+        let space = 1 << 50;
+        let errors = BTreeMap::new();
         let state = State {
             inodes,
             quirks,
@@ -150,7 +153,8 @@ impl SimDisk {
         let mut state = self.state();
         let inode = state.find(path)?;
         let node = state.inodes.get_mut(inode).expect("it was found");
-        (node.device, node.is_unmounted) = (MOUNTED, !is_mounted);
+        node.device = MOUNTED;
+        node.is_unmounted = !is_mounted;
         Ok(())
     }
 
@@ -211,7 +215,7 @@ impl SimDisk {
     /// Returns the content of a file, regardless of its permissions. Returns an empty vector if the file does not exist.
     pub fn contents(&self, path: &RelPath) -> Vec<u8> {
         let state = self.state();
-        state.find(path).map(|inode| state.node(inode).bytes.clone()).unwrap_or_default()
+        state.find(path).map_or_default(|inode| state.node(inode).bytes.clone())
     }
 
     /// Flips a bit in the first byte of a file, without changing its metadata.
@@ -253,7 +257,9 @@ impl SimDisk {
     /// Removes all injected faults, and cancels any write that `save_after` has scheduled.
     pub fn heal(&self) {
         let mut state = self.state();
-        (state.space, state.calls_left, state.scheduled_save) = (1 << 50, None, None);
+        state.space = 1 << 50;
+        state.calls_left = None;
+        state.scheduled_save = None;
         state.errors.clear();
     }
 
@@ -326,7 +332,8 @@ impl FileSystem for SimDisk {
 
     /// The other injected errors leave the metadata in a listing, as for an inode that is still cached.
     fn list_each(&self, directory: &RelPath) -> io::Result<Listing> {
-        let (mut readable, mut failed) = (self.list(directory)?, Vec::new());
+        let mut readable = self.list(directory)?;
+        let mut failed = Vec::new();
         let state = self.state();
         for (path, error) in state.errors.iter().filter(|(_, error)| self.is_peer && **error == Errno::NOTCONN) {
             for (_, stat) in readable.extract_if(.., |(name, _)| path.is_in(directory) && **name == *path.name()) {
@@ -398,16 +405,19 @@ impl FileSystem for SimDisk {
         if !file.is_writable {
             return Err(Errno::BADF.into());
         }
-        let (now, space) = (state.now, state.space);
+        let now = state.now;
+        let space = state.space;
         let node = file.node(&mut state)?;
         // Overwriting existing bytes needs no additional space. On a nearly full disk, the write is partial.
-        let (start, len) = (offset as usize, node.bytes.len());
+        let start = offset as usize;
+        let len = node.bytes.len();
         let room = space + (len as u64).saturating_sub(offset).min(node.allocated_bytes);
         let fits = &bytes[..bytes.len().min(usize::try_from(room).unwrap_or(usize::MAX))];
         if !fits.is_empty() {
             node.bytes.resize(len.max(start + fits.len()), 0);
             node.bytes[start..start + fits.len()].copy_from_slice(fits);
-            (node.mtime, node.ctime) = (now, now);
+            node.mtime = now;
+            node.ctime = now;
             let allocated = (node.allocated_bytes + fits.len() as u64).min(node.bytes.len() as u64);
             let more = allocated - std::mem::replace(&mut node.allocated_bytes, allocated);
             state.space = space.saturating_sub(more);
@@ -423,7 +433,8 @@ impl FileSystem for SimDisk {
         let now = state.now;
         let node = file.node(&mut state)?;
         node.bytes.resize(len as usize, 0);
-        (node.mtime, node.ctime) = (now, now);
+        node.mtime = now;
+        node.ctime = now;
         let less = node.allocated_bytes.saturating_sub(len);
         node.allocated_bytes -= less;
         state.space += less;
@@ -461,20 +472,24 @@ impl FileSystem for SimDisk {
         let mut state = self.call(&[&file.path])?;
         let now = state.now;
         let node = file.node(&mut state)?;
-        (node.mode, node.mtime, node.ctime) = (mode & 0o777, mtime, now);
+        node.mode = mode & 0o777;
+        node.mtime = mtime;
+        node.ctime = now;
         Ok(())
     }
 
     fn set_mode(&self, path: &RelPath, mode: u32) -> io::Result<()> {
         let mut state = self.call(&[path])?;
-        let (inode, now) = (state.find(path)?, state.now);
+        let inode = state.find(path)?;
+        let now = state.now;
         let node = state.inodes.get_mut(inode).expect("it was found");
         let others = match node.kind {
             Kind::Directory => node.mode & 0o7000,
             Kind::File | Kind::Other(_) => 0,
             Kind::Symlink => return Err(Errno::OPNOTSUPP.into()),
         };
-        (node.mode, node.ctime) = (others | mode & 0o777, now);
+        node.mode = others | mode & 0o777;
+        node.ctime = now;
         Ok(())
     }
 
@@ -489,9 +504,11 @@ impl FileSystem for SimDisk {
 
     fn set_mtime(&self, path: &RelPath, mtime: WallTime) -> io::Result<()> {
         let mut state = self.call(&[path])?;
-        let (inode, now) = (state.find(path)?, state.now);
+        let inode = state.find(path)?;
+        let now = state.now;
         let node = state.inodes.get_mut(inode).expect("it was found");
-        (node.mtime, node.ctime) = (mtime, now);
+        node.mtime = mtime;
+        node.ctime = now;
         Ok(())
     }
 

@@ -75,8 +75,14 @@ impl Inodes {
     /// Creates an inode without a name, and returns its number.
     pub(super) fn add(&mut self, kind: Kind, mode: u32, bytes: Vec<u8>, now: WallTime) -> u64 {
         let durable = (if kind == Kind::File { Vec::new() } else { bytes.clone() }, mode, now);
-        let (names, durable_names) = (Names::new(), Names::new());
-        let (mtime, ctime, links, allocated_bytes, device, is_unmounted) = (now, now, 0, 0, 1, false);
+        let names = Names::new();
+        let durable_names = Names::new();
+        let mtime = now;
+        let ctime = now;
+        let links = 0;
+        let allocated_bytes = 0;
+        let device = 1;
+        let is_unmounted = false;
         let node = Inode {
             kind,
             bytes,
@@ -113,7 +119,8 @@ impl Inodes {
         let mut directories = Vec::new();
         for (directory, key, entry) in &changes {
             let holder = self.all.get_mut(directory).expect("names are in directories that exist");
-            (holder.mtime, holder.ctime) = (now, now);
+            holder.mtime = now;
+            holder.ctime = now;
             let before = match entry {
                 Some(entry) => holder.names.insert(key.clone(), entry.clone()),
                 None => holder.names.remove(key),
@@ -124,7 +131,9 @@ impl Inodes {
                 let Some(node) = inode.and_then(|inode| self.all.get_mut(&inode)) else { continue };
                 node.links = if is_new { node.links + 1 } else { node.links - 1 };
                 node.ctime = now;
-                directories.extend(inode.filter(|_| node.kind == Kind::Directory));
+                if node.kind == Kind::Directory {
+                    directories.extend(inode);
+                }
             }
         }
         self.unsynced.push(Transaction { changes, directories });
@@ -138,7 +147,8 @@ impl Inodes {
             names.iter().map(|(key, (name, inode))| (key.clone(), (name.clone(), new(*inode)))).collect()
         };
         let copy = |(inode, node): (&u64, &Inode)| {
-            let (names, durable_names) = (renamed(&node.names), renamed(&node.names));
+            let names = renamed(&node.names);
+            let durable_names = renamed(&node.names);
             (new(*inode), Inode { names, durable_names, ctime: now, ..node.clone() })
         };
         let mut copied = Self { all: self.all.iter().map(copy).collect(), unsynced: Vec::new(), last_inode: 2 * first };
@@ -147,7 +157,10 @@ impl Inodes {
     }
 
     pub(super) fn renew_dates(&mut self, now: WallTime) {
-        self.all.values_mut().for_each(|node| (node.mtime, node.durable.2) = (now, now));
+        for node in self.all.values_mut() {
+            node.mtime = now;
+            node.durable.2 = now;
+        }
     }
 
     pub(super) fn allocated_bytes(&self) -> u64 {
@@ -168,7 +181,9 @@ impl Inodes {
 
     /// Makes the entries of a directory durable. If they depend on earlier changes in other directories, those changes become durable too.
     pub(super) fn sync_names(&mut self, directory: u64) {
-        let (mut names, mut directories, mut all) = (BTreeSet::new(), BTreeSet::from([directory]), false);
+        let mut names = BTreeSet::new();
+        let mut directories = BTreeSet::from([directory]);
+        let mut all = false;
         let mut kept = Vec::new();
         for step in std::mem::take(&mut self.unsynced).into_iter().rev() {
             let is_needed = all
@@ -184,13 +199,19 @@ impl Inodes {
             }
         }
         self.unsynced.reverse();
-        kept.into_iter().rev().for_each(|step| self.commit(step));
+        for step in kept.into_iter().rev() {
+            self.commit(step);
+        }
     }
 
     pub(super) fn sync_all(&mut self) {
         let inodes: Vec<_> = self.all.keys().copied().collect();
-        inodes.into_iter().for_each(|inode| self.sync(inode));
-        std::mem::take(&mut self.unsynced).into_iter().for_each(|step| self.commit(step));
+        for inode in inodes {
+            self.sync(inode);
+        }
+        for step in std::mem::take(&mut self.unsynced) {
+            self.commit(step);
+        }
     }
 
     fn commit(&mut self, step: Transaction) {
@@ -230,9 +251,11 @@ impl Inodes {
     fn lose_names(&mut self, rng: &mut ChaCha8Rng) {
         let steps = std::mem::take(&mut self.unsynced);
         let until = rng.next_u64().is_multiple_of(2).then(|| rng.next_u64() as usize % (steps.len() + 1));
-        let (mut names, mut directories, mut lost) = (BTreeSet::new(), BTreeSet::new(), false);
+        let mut names = BTreeSet::new();
+        let mut directories = BTreeSet::new();
+        let mut lost = false;
         for (number, step) in steps.into_iter().enumerate() {
-            let rests_on_lost = lost && !step.directories.is_empty()
+            let rests_on_lost = (lost && !step.directories.is_empty())
                 || step
                     .changes
                     .iter()
@@ -271,7 +294,8 @@ impl Inode {
         }
         self.allocated_bytes = self.allocated_bytes.min(self.bytes.len() as u64);
         if rng.next_u64().is_multiple_of(2) {
-            (self.mode, self.mtime) = (old_mode, old_mtime);
+            self.mode = old_mode;
+            self.mtime = old_mtime;
         }
         self.durable = (self.bytes.clone(), self.mode, self.mtime);
     }
@@ -282,13 +306,12 @@ mod tests {
     use proptest::prelude::*;
     use rand_chacha::rand_core::SeedableRng;
 
+    use super::*;
     use crate::folder::{FileSystem, Kind, is_absent};
     use crate::merge::RelPath;
     use crate::sim::conformance::{Call, call, run_call};
     use crate::sim::disk::{Quirks, SimDisk};
     use crate::sim::net::path;
-
-    use super::*;
 
     fn content(disk: &SimDisk, path: &RelPath) -> Option<Vec<u8>> {
         let file = disk.open(path).map_err(|error| assert!(is_absent(&error), "{error}")).ok()?;
@@ -367,7 +390,8 @@ mod tests {
 
     /// Returns the path of each reachable inode. Asserts that no inode has two paths.
     fn tree(disk: &SimDisk) -> BTreeMap<u64, RelPath> {
-        let (mut next, mut seen) = (vec![RelPath::root()], BTreeMap::new());
+        let mut next = vec![RelPath::root()];
+        let mut seen = BTreeMap::new();
         while let Some(directory) = next.pop() {
             let _ = disk.set_mode(&directory, 0o755);
             for (name, stat) in disk.list(&directory).unwrap() {

@@ -226,7 +226,9 @@ impl State {
         if *is_in_place {
             let now = self.now;
             let node = self.inodes.get_mut(inode)?;
-            (node.bytes, node.mtime, node.ctime) = (bytes.clone(), now, now);
+            node.bytes = bytes.clone();
+            node.mtime = now;
+            node.ctime = now;
             node.allocated_bytes = node.allocated_bytes.min(bytes.len() as u64);
             self.inodes.sync(inode);
             self.inodes.sync_names(self.directory_of(path).ok()?);
@@ -336,8 +338,10 @@ impl State {
 
     /// Renames like `renameat2`. Checks for errors in the same order as Linux.
     pub(super) fn rename(&mut self, from: &RelPath, to: &RelPath, how: Rename) -> Result<(), Errno> {
-        let (old_directory, new_directory) = (self.directory_of(from)?, self.directory_of(to)?);
-        let (old, new) = (self.look_up(old_directory, from.name())?, self.look_up(new_directory, to.name())?);
+        let old_directory = self.directory_of(from)?;
+        let new_directory = self.directory_of(to)?;
+        let old = self.look_up(old_directory, from.name())?;
+        let new = self.look_up(new_directory, to.name())?;
         if self.node(old_directory).device != self.node(new_directory).device {
             return Err(Errno::XDEV);
         }
@@ -371,16 +375,18 @@ impl State {
         if how == Rename::Over && new.is_some_and(|new| !self.node(new).names.is_empty()) {
             return Err(Errno::NOTEMPTY);
         }
-        let ((old_key, old_listed), (new_key, mut new_listed)) =
-            (self.key_and_spelling(from.name()), self.key_and_spelling(to.name()));
+        let (old_key, old_listed) = self.key_and_spelling(from.name());
+        let (new_key, mut new_listed) = self.key_and_spelling(to.name());
         // If the target name already exists, keep its spelling (for example, its case).
         if let Some((listed, _)) = self.node(new_directory).names.get(&new_key) {
             new_listed.clone_from(listed);
         }
-        let left = new.filter(|_| how == Rename::Exchange).map(|new| (old_listed, new));
+        let left = if how == Rename::Exchange { new.map(|new| (old_listed, new)) } else { None };
         self.inodes
             .link(vec![(old_directory, old_key, left), (new_directory, new_key, Some((new_listed, old)))], self.now);
-        new.into_iter().for_each(|new| self.free(new));
+        if let Some(new) = new {
+            self.free(new);
+        }
         Ok(())
     }
 }

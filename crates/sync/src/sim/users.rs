@@ -3,12 +3,12 @@
 use std::io;
 use std::time::Duration;
 
+use netbelt_wire::trace::facts::facts;
 use serde_json::json;
 
 use super::net::{Net, path};
 use crate::folder::{FileSystem, Kind};
 use crate::merge::RelPath;
-use netbelt_wire::trace::facts::facts;
 
 /// The temporary name of a file during a save or rename. The simulation runs no sync engine while this file exists.
 const SAVING: &[u8] = b".saving";
@@ -72,7 +72,9 @@ impl Net {
         self.trace_event(peer, "append", || {
             facts([("path", json!(at.to_string())), ("text", json!(super::net::text_of(bytes)))])
         });
-        self.peers[peer].engine.iter_mut().for_each(|engine| engine.touch(at.clone(), false));
+        if let Some(engine) = &mut self.peers[peer].engine {
+            engine.touch(at.clone(), false);
+        }
         written
     }
 
@@ -177,8 +179,12 @@ impl Net {
     /// Reports a changed path to the engine, as the watcher would.
     pub(super) fn touch(&mut self, peer: usize, at: &RelPath) {
         let disk = self.peers[peer].disk.editor();
-        if let Some(engine) = self.peers[peer].engine.as_mut().filter(|_| self.is_watched) {
-            at.ancestors().filter(|at| !at.is_root()).for_each(|at| engine.touch(at, false));
+        if let Some(engine) = self.peers[peer].engine.as_mut()
+            && self.is_watched
+        {
+            for at in at.ancestors().filter(|at| !at.is_root()) {
+                engine.touch(at, false);
+            }
             engine.touch(at.clone(), true);
             // A directory may have been moved here with its children, so it needs a scan.
             if disk.stat(at).is_ok_and(|stat| stat.kind == Kind::Directory) {

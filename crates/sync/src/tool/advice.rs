@@ -3,12 +3,12 @@
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use crate::peer::backup::link::Link;
-use crate::peer::home::{Home, Peer, Route};
+use netbelt_base::quote::quote;
 
 use super::args::Run;
 use crate::merge::RelPath;
-use netbelt_base::quote::quote;
+use crate::peer::backup::link::Link;
+use crate::peer::home::{Home, Peer, Route};
 
 /// Returns the `once` commands that reach the peers of `--with`, if there are any.
 pub(super) fn once(run: &Run, home: &Home) -> Option<String> {
@@ -19,8 +19,9 @@ pub(super) fn once(run: &Run, home: &Home) -> Option<String> {
 /// Returns the ways to get the versions of `path` from another directory. `at` selects them on a peer.
 pub(super) fn restore(dir: &Path, home: &Home, path: &RelPath, at: Option<&str>) -> String {
     let path = if path.is_root() { ".".as_ref() } else { std::ffi::OsStr::from_bytes(path.as_bytes()) };
-    let (has_backup, dir) = (!Link::of(dir).is_empty(), operand(dir));
-    let at = at.map(|at| format!(" --at {}", quote(at.as_bytes()))).unwrap_or_default();
+    let has_backup = !Link::of(dir).is_empty();
+    let dir = operand(dir);
+    let at = at.map_or_default(|at| format!(" --at {}", quote(at.as_bytes())));
     let from_peer = match commands(&format!("restore {dir} {}", operand(path.as_ref())), home, &at) {
         Some(commands) => format!("To fetch it from a peer, run {commands}"),
         None => format!("Start sync-peer run {dir}, and repeat this command when a peer is connected"),
@@ -37,7 +38,7 @@ pub(super) fn restore(dir: &Path, home: &Home, path: &RelPath, at: Option<&str>)
 fn commands(start: &str, home: &Home, end: &str) -> Option<String> {
     let routes = home.peers().ok()?.into_values().filter(|peer| !peer.backup).filter_map(route);
     let command = |Route { with, bring, remote_path }| {
-        let program = remote_path.map(|path| format!(" --remote-path {}", quote(path.as_bytes()))).unwrap_or_default();
+        let program = remote_path.map_or_default(|path| format!(" --remote-path {}", quote(path.as_bytes())));
         let bring = if bring { " --bring" } else { "" };
         format!("\n  sync-peer {start} --with {}{bring}{program}{end}", quote(with.as_bytes()))
     };

@@ -4,17 +4,17 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::builder::{ArgPredicate, OsStringValueParser, TypedValueParser};
+use clap::{ArgGroup, Args as Arguments, Parser, Subcommand, ValueEnum};
+use netbelt_base::ssh::Program;
+use netbelt_cli::{Common, Failure, args};
+
+use super::ignore_options::{IgnoreOptions, Scope};
+use crate::engine::{Copies, Keep};
 use crate::peer::backup::limits;
 use crate::peer::backup::limits::{Limits, Months};
 use crate::peer::compare::{Direction, Where};
 use crate::peer::with::{Owners, Preference, Target};
-use clap::builder::{ArgPredicate, OsStringValueParser, TypedValueParser};
-use clap::{ArgGroup, Args as Arguments, Parser, Subcommand, ValueEnum};
-use netbelt_base::ssh::Program;
-
-use super::ignore_options::{IgnoreOptions, Scope};
-use crate::engine::{Copies, Keep};
-use netbelt_cli::{Common, Failure, args};
 
 /// Keep directories on several machines the same, without a server
 ///
@@ -580,6 +580,6 @@ pub(super) struct RemoteProgram {
 
 /// Parses a rate such as `10MiB` or `10MiB/s`.
 fn rate(text: &str) -> Result<usize, String> {
-    let rate = args::size(text.strip_suffix("/s").unwrap_or(text))?;
+    let rate = args::size(text.trim_suffix("/s"))?;
     if rate < 1024 { Err("the rate must be at least 1KiB".to_owned()) } else { Ok(rate) }
 }

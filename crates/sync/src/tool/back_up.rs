@@ -1,14 +1,12 @@
 //! `sync-peer once --send-only`.
 
-use netbelt_os::lock::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::engine::Notice;
-use crate::peer::engine_thread::Event;
-use crate::peer::paths::path_event;
-use crate::peer::status::{Progress, held_deletions};
-use crate::peer::with::{BackupEvent, BackupJob, BackupRun, Target};
+use netbelt_base::escape;
+use netbelt_base::helpers::counted;
+use netbelt_cli::{Failure, Kind, Output};
+use netbelt_os::lock::Mutex;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -19,9 +17,11 @@ use super::progress::Bar;
 use super::setup::{self, LATE, Mode};
 use super::tally::Tally;
 use super::with;
-use netbelt_base::escape;
-use netbelt_base::helpers::counted;
-use netbelt_cli::{Failure, Kind, Output};
+use crate::engine::Notice;
+use crate::peer::engine_thread::Event;
+use crate::peer::paths::path_event;
+use crate::peer::status::{Progress, held_deletions};
+use crate::peer::with::{BackupEvent, BackupJob, BackupRun, Target};
 
 /// Prints the events of the run, which come from several threads.
 struct Terminal {

@@ -2,15 +2,15 @@
 
 use std::path::Path;
 
-use crate::peer::Error;
-use crate::peer::backup::history::Past;
-use crate::peer::changes::Item;
-use crate::peer::home::Home;
+use netbelt_cli::{Failure, Output};
 
 use super::history;
 use super::remedies::of_sync;
 use crate::merge::RelPath;
-use netbelt_cli::{Failure, Output};
+use crate::peer::Error;
+use crate::peer::backup::history::Past;
+use crate::peer::changes::Item;
+use crate::peer::home::Home;
 
 pub(super) fn log(path: &RelPath, home: &Home, output: &Output) -> Result<(), Failure> {
     let changes = Past::open(home).and_then(|past| past.changes(path)).map_err(of_sync)?;

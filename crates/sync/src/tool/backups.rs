@@ -2,21 +2,20 @@
 
 use std::path::Path;
 
-use crate::peer::backup::kept;
-use crate::peer::backup::limits::Limits;
-use crate::peer::backup::link::Link;
-use crate::peer::backup::origin::Origin;
-use crate::peer::backup::runs;
-use crate::peer::backup::runs::{Ledger, Run};
-use crate::peer::device_names::format_time;
-use crate::peer::home::Home;
 use indicatif::BinaryBytes;
-use serde_json::{Value, json};
-
-use super::remedies::of_sync;
 use netbelt_base::escape;
 use netbelt_base::helpers::counted;
 use netbelt_cli::{Failure, Kind, Output};
+use serde_json::{Value, json};
+
+use super::remedies::of_sync;
+use crate::peer::backup::limits::Limits;
+use crate::peer::backup::link::Link;
+use crate::peer::backup::origin::Origin;
+use crate::peer::backup::runs::{Ledger, Run};
+use crate::peer::backup::{kept, runs};
+use crate::peer::device_names::format_time;
+use crate::peer::home::Home;
 
 /// A line of `runs`.
 struct Row {
@@ -88,10 +87,11 @@ fn with(link: &Link) -> String {
 
 /// Describes the directory if it is a backup, and each backup of it. Returns an object for each, and the lines of all.
 pub(super) fn status(origin: &Origin) -> Result<(Vec<Value>, String), Failure> {
-    let (mut objects, mut lines) = (Vec::new(), Vec::new());
+    let mut objects = Vec::new();
+    let mut lines = Vec::new();
     if let Some(own) = origin.as_backup().map_err(of_sync)? {
-        let (stored, in_force) =
-            (Limits::stored(own).map_err(of_sync)?, Limits::default().in_force(own).map_err(of_sync)?);
+        let stored = Limits::stored(own).map_err(of_sync)?;
+        let in_force = Limits::default().in_force(own).map_err(of_sync)?;
         let keep = stored.keep.map(|_| in_force.age);
         let max_size = in_force.max_size().given();
         let unknown = || "not stored yet".to_owned();
@@ -113,14 +113,16 @@ pub(super) fn status(origin: &Origin) -> Result<(Vec<Value>, String), Failure> {
         for (period, count) in periods {
             object[format!("keep_{period}")] = count.unwrap_or_default().into();
         }
-        (object["keep_seconds"], object["max_size_bytes"]) = (keep.map(|age| age.as_secs()).into(), max_size.into());
+        object["keep_seconds"] = keep.map(|age| age.as_secs()).into();
+        object["max_size_bytes"] = max_size.into();
         objects.push(object);
     }
     for link in &origin.links {
-        let id = link.backup().map(|id| id.to_string()).unwrap_or_default();
+        let id = link.backup().map_or_default(|id| id.to_string());
         lines.push(format!("backup {id:.8} in {}", with(link)));
         let mut object = describe(&link.home, &mut lines)?;
-        (object["id"], object["with"]) = (id.into(), with(link).into());
+        object["id"] = id.into();
+        object["with"] = with(link).into();
         objects.push(object);
     }
     Ok((objects, lines.iter().map(|line| format!("\n{}", escape::harmless(line))).collect()))

@@ -1,9 +1,6 @@
 //! `sync-peer run --send-only`.
 
-use crate::peer::engine_thread::Event;
-use crate::peer::home::Home;
-use crate::peer::status::Amount;
-use crate::peer::with::{Continuous, Ending, Observer, Partner};
+use netbelt_cli::{Failure, Output, ready};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -12,7 +9,10 @@ use super::event_output::{EventPrinter, describe};
 use super::progress::Bar;
 use super::setup::{self, Mode};
 use super::with;
-use netbelt_cli::{Failure, Output, ready};
+use crate::peer::engine_thread::Event;
+use crate::peer::home::Home;
+use crate::peer::status::Amount;
+use crate::peer::with::{Continuous, Ending, Observer, Partner};
 
 pub(super) async fn run(run: Run, mode: Mode, printer: EventPrinter, output: &Output) -> Result<(), Failure> {
     let began = Instant::now();

@@ -2,25 +2,27 @@
 
 use std::path::Path;
 
-use crate::peer::compare::{Action, Where};
-use crate::peer::paths::path_event;
-use crate::peer::preview::preview;
-use crate::peer::status::Amount;
-use crate::peer::with::PartnerError;
+use netbelt_base::escape;
+use netbelt_base::helpers::counted;
+use netbelt_cli::{Failure, Output};
 use serde_json::json;
 
 use super::args::Run;
 use super::first_meeting::{FirstMeeting, warn_always};
 use super::remedies::of_sync;
 use super::{setup, with};
-use netbelt_base::escape;
-use netbelt_base::helpers::counted;
-use netbelt_cli::{Failure, Output};
+use crate::peer::compare::{Action, Where};
+use crate::peer::paths::path_event;
+use crate::peer::preview::preview;
+use crate::peer::status::Amount;
+use crate::peer::with::PartnerError;
 
 pub(super) async fn dry_run(run: &Run, output: &Output) -> Result<(), Failure> {
     let run = &Run { rules: run.rules.with_files()?, ..run.clone() };
     let dirs = || std::iter::once(&run.dir).chain(&run.more);
-    dirs().try_for_each(|dir| run.lines(dir).map(drop))?;
+    for dir in dirs() {
+        run.lines(dir).map(drop)?;
+    }
     if let Some(target) = &run.with {
         let mut partner =
             with::partner_of(run, target, &setup::config(run.history.into()), true, &Default::default(), output)
@@ -28,20 +30,21 @@ pub(super) async fn dry_run(run: &Run, output: &Output) -> Result<(), Failure> {
         match partner.preview().await {
             Ok((meeting, is_first)) => {
                 print(&meeting.actions, None, output)?;
-                partner
-                    .findings()
-                    .warnings
-                    .iter()
-                    .chain(&with::omitted_options(&partner))
-                    .for_each(|text| warn_always(text, output));
+                for text in partner.findings().warnings.iter().chain(&with::omitted_options(&partner)) {
+                    warn_always(text, output);
+                }
                 let [here, there] = [Where::Here, Where::There].map(|at| total(&meeting.actions, at));
                 tracing::info!("{} would get {here}; {target} would get {there}", run.dir.display());
-                if let Some(why) = FirstMeeting::of(run, target, output).refusal(&meeting).filter(|_| is_first) {
+                if let Some(why) = FirstMeeting::of(run, target, output).refusal(&meeting)
+                    && is_first
+                {
                     warn_always(&format!("without a terminal, this run is refused. {why}"), output);
                 }
                 let changes =
                     |file| format!("the rules in {file} change, and files that are no longer ignored are not listed");
-                meeting.changed_rules().into_iter().for_each(|file| warn_always(&changes(file), output));
+                if let Some(file) = meeting.changed_rules() {
+                    warn_always(&changes(file), output);
+                }
                 return Ok(());
             }
             Err(error @ PartnerError::Ssh(_)) if !run.send_only && !run.receive_only => {
@@ -54,7 +57,8 @@ pub(super) async fn dry_run(run: &Run, output: &Output) -> Result<(), Failure> {
         let actions = preview(dir, &run.lines(dir)?, run.direction(), run.with.as_ref()).map_err(of_sync)?;
         print(&actions, (!run.more.is_empty()).then_some(dir), output)?;
         let (verb, at) = if run.receive_only { ("get", Where::Here) } else { ("send", Where::There) };
-        let (dir, total) = (dir.display(), total(&actions, at));
+        let dir = dir.display();
+        let total = total(&actions, at);
         tracing::info!("{dir} would {verb} {total}. No peer was contacted, so its changes and deletions are unknown");
     }
     Ok(())
@@ -69,7 +73,7 @@ fn print(actions: &[Action], dir: Option<&Path>, output: &Output) -> Result<(), 
         }
         json
     };
-    let prefix = dir.map_or_else(String::new, |dir| format!("{}/", dir.display()));
+    let prefix = dir.map_or_default(|dir| format!("{}/", dir.display()));
     output.results(actions, json, |action| {
         let remark = match action.at {
             _ if !action.is_loss => "",
@@ -81,9 +85,12 @@ fn print(actions: &[Action], dir: Option<&Path>, output: &Output) -> Result<(), 
 }
 
 fn total(actions: &[Action], at: Where) -> String {
-    let (mut files, mut deletions) = (Amount::default(), 0);
+    let mut files = Amount::default();
+    let mut deletions = 0;
     for action in actions.iter().filter(|action| action.at == at) {
-        action.bytes().into_iter().for_each(|bytes| files.add_file(bytes));
+        if let Some(bytes) = action.bytes() {
+            files.add_file(bytes);
+        }
         deletions += u64::from(action.entry.is_none());
     }
     format!("{files}, and {}", counted(deletions, "deletion"))

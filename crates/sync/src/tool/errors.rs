@@ -1,11 +1,11 @@
 //! The failures that follow from the status of a peer. `of_sync` converts the errors of the library.
 
+use netbelt_cli::{Failure, Kind};
+use serde_json::Value;
+
 use crate::peer::home::Home;
 use crate::peer::paths::path_and_reason;
 use crate::peer::status::SyncStatus;
-use serde_json::Value;
-
-use netbelt_cli::{Failure, Kind};
 
 const MAX_WAITING_LINES: usize = 5;
 const MAX_SKIPPED_LINES: usize = 500;

@@ -1,7 +1,8 @@
 //! Prints synchronisation events as log lines or as JSON.
 
-use crate::peer::engine_thread::Event;
-use crate::peer::paths::{path_event, put_path};
+use netbelt_base::escape;
+use netbelt_base::helpers::counted;
+use netbelt_cli::{Failure, Output};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
@@ -9,9 +10,8 @@ use super::first_meeting::warn_always;
 use super::tally::Tally;
 use crate::engine::Notice;
 use crate::merge::DeviceId;
-use netbelt_base::escape;
-use netbelt_base::helpers::counted;
-use netbelt_cli::{Failure, Output};
+use crate::peer::engine_thread::Event;
+use crate::peer::paths::{path_event, put_path};
 
 /// Maximum number of file changes that are logged at info level. The limit exists because a first synchronisation can have thousands of
 /// changes. Counting restarts whenever the directory is up to date.
@@ -63,7 +63,7 @@ impl EventPrinter {
 
     /// Returns the prefix of a result, which names the directory if there are several.
     pub(super) fn label(&self) -> String {
-        self.dir.as_ref().map(|dir| format!("{dir}: ")).unwrap_or_default()
+        self.dir.as_ref().map_or_default(|dir| format!("{dir}: "))
     }
 
     /// Prints a JSON `error` event when this directory fails but the process keeps synchronising other directories.
@@ -83,14 +83,20 @@ impl EventPrinter {
     }
 
     pub(super) fn print(&mut self, event: &Event<'_>) {
-        self.tally.iter().for_each(|tally| tally.count(event));
+        if let Some(tally) = &self.tally {
+            tally.count(event);
+        }
         match event {
             Event::Joined(_) => {
                 self.awaits_peer = false;
-                self.held.take().into_iter().for_each(|line| tracing::info!("{line}"));
+                if let Some(line) = self.held.take() {
+                    tracing::info!("{line}");
+                }
             }
             Event::Stopped(_) if self.tally.is_some() => {
-                self.take_unlisted().into_iter().for_each(|line| tracing::info!("{line}"));
+                if let Some(line) = self.take_unlisted() {
+                    tracing::info!("{line}");
+                }
             }
             _ => {}
         }
@@ -150,7 +156,7 @@ impl EventPrinter {
             _ if self.output.is_none() => {}
             (_, Notice::Idle { .. }) if self.tally.is_some() => {}
             ((_, text), Notice::Idle { .. }) => {
-                let line = text + &self.take_unlisted().map(|more| format!("; {more}")).unwrap_or_default();
+                let line = text + &self.take_unlisted().map_or_default(|more| format!("; {more}"));
                 if self.awaits_peer { self.held = Some(line) } else { tracing::info!("{line}") }
             }
             ((_, text), _) => tracing::info!("{text}"),
@@ -167,14 +173,16 @@ pub(super) fn describe(notice: &Notice) -> Value {
 /// Returns the log message for `notice`, with a flag that is true for a warning. Ids of peers have `digits` digits.
 fn text(notice: &Notice, digits: usize) -> (bool, String) {
     let id = |device: &DeviceId| format!("{:.digits$}", device.to_string());
-    let (warning, info) = (|text| (true, text), |text| (false, text));
+    let warning = |text| (true, text);
+    let info = |text| (false, text);
     match notice {
         Notice::Sent { path, bytes: Some(bytes) } => {
             info(format!("changed here: {path}, {}", counted(*bytes, "byte")))
         }
         Notice::Sent { path, bytes: None } => info(format!("deleted here: {path}")),
         Notice::Received { path, bytes: Some(bytes), after } => {
-            let (size, after) = (counted(*bytes, "byte"), after.as_millis());
+            let size = counted(*bytes, "byte");
+            let after = after.as_millis();
             info(format!("received {path}, {size}, in {after} ms"))
         }
         Notice::Received { path, bytes: None, .. } => info(format!("deleted to match a peer: {path}")),

@@ -3,15 +3,15 @@
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::sync::Arc;
 
-use crate::peer::compare::{Action, Direction, Where};
-use crate::peer::with::{Answer, Meeting, Preference, Target, Terms};
+use netbelt_base::helpers::counted;
+use netbelt_base::stdio;
+use netbelt_cli::Output;
 use rustix::termios::{QueueSelector, tcflush};
 use serde_json::json;
 
 use super::args::Run;
-use netbelt_base::helpers::counted;
-use netbelt_base::stdio;
-use netbelt_cli::Output;
+use crate::peer::compare::{Action, Direction, Where};
+use crate::peer::with::{Answer, Meeting, Preference, Target, Terms};
 
 const MAX_LISTED: usize = 20;
 
@@ -25,7 +25,8 @@ pub(super) struct FirstMeeting {
 
 impl FirstMeeting {
     pub(super) fn of(run: &Run, target: &Target, output: &Output) -> Self {
-        let (dir, target) = (run.dir.display().to_string(), target.to_string());
+        let dir = run.dir.display().to_string();
+        let target = target.to_string();
         Self { dir, target, direction: run.direction(), preference: run.prefer.map(Into::into), output: output.clone() }
     }
 

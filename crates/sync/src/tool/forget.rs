@@ -3,13 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::peer::backup::link::Link;
-use crate::peer::backup::origin;
-use crate::peer::backup::origin::{Origin, links_around};
-use crate::peer::home::Home;
-use crate::peer::paths::{display_path, path_event};
-use crate::peer::request::Request;
-use crate::peer::{Error, control};
+use netbelt_cli::{Failure, Kind, Output};
+use netbelt_wire::hex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::timeout;
@@ -20,8 +15,13 @@ use super::source::last_versions;
 use super::temporary_engine::request_or_run;
 use crate::folder::FileSystem;
 use crate::merge::{ContentId, Entry, RelPath};
-use netbelt_cli::{Failure, Kind, Output};
-use netbelt_wire::hex;
+use crate::peer::backup::link::Link;
+use crate::peer::backup::origin;
+use crate::peer::backup::origin::{Origin, links_around};
+use crate::peer::home::Home;
+use crate::peer::paths::{display_path, path_event};
+use crate::peer::request::Request;
+use crate::peer::{Error, control};
 
 /// The events to print, as an engine returns them.
 #[derive(Default, Deserialize)]

@@ -2,13 +2,9 @@
 
 use std::time::Duration;
 
-use crate::peer::Error;
-use crate::peer::backup::gc;
-use crate::peer::backup::limits::Limits;
-use crate::peer::backup::origin::Origin;
-use crate::peer::home::Home;
-use crate::peer::request::Request;
+use netbelt_base::helpers::counted;
 use netbelt_base::threads;
+use netbelt_cli::{Failure, OrFail, Output};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -18,8 +14,12 @@ use super::remedies::of_sync;
 use super::source::Keeper;
 use super::temporary_engine::request_or_run;
 use crate::engine::Keep;
-use netbelt_base::helpers::counted;
-use netbelt_cli::{Failure, OrFail, Output};
+use crate::peer::Error;
+use crate::peer::backup::gc;
+use crate::peer::backup::limits::Limits;
+use crate::peer::backup::origin::Origin;
+use crate::peer::home::Home;
+use crate::peer::request::Request;
 
 /// How long `gc` waits for a run to release the backup.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -67,7 +67,8 @@ impl Gc {
         }
         let deadline = Instant::now() + LOCK_TIMEOUT;
         let cleaned = loop {
-            let (backup, is_dry) = (home.clone(), self.is_dry);
+            let backup = home.clone();
+            let is_dry = self.is_dry;
             let attempt = threads::blocking("gc", move || Ok(gc::clean(&backup, named, is_dry)));
             match attempt.await.or_local(|| "cannot remove old versions")? {
                 Err(Error::Locked(_)) if Instant::now() < deadline => sleep(LOCK_RETRY_INTERVAL).await,

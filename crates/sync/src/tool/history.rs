@@ -2,22 +2,21 @@
 
 use std::path::Path;
 
-use crate::peer::changes::{Change, Difference, Item, Items, differences, items_in};
-use crate::peer::device_names::{DeviceNames, format_time, short_id};
-use crate::peer::home::Home;
-use crate::peer::past;
-use crate::peer::past::{Blame, Checkout, Gap, Versions, logged_path, tree_at};
-use crate::peer::paths::{path_event, put_path};
-use crate::peer::{Error, control, lines};
+use netbelt_base::escape;
+use netbelt_base::helpers::counted;
+use netbelt_cli::{Failure, Kind, Output};
 use serde_json::{Value, json};
 
 use super::path_args::find_peer;
 use super::remedies::of_sync;
 use crate::folder::{FileSystem, IgnoreRules};
 use crate::merge::{Entry, EventId, RelPath, Rule, Why};
-use netbelt_base::escape;
-use netbelt_base::helpers::counted;
-use netbelt_cli::{Failure, Kind, Output};
+use crate::peer::changes::{Change, Difference, Item, Items, differences, items_in};
+use crate::peer::device_names::{DeviceNames, format_time, short_id};
+use crate::peer::home::Home;
+use crate::peer::past::{Blame, Checkout, Gap, Versions, logged_path, tree_at};
+use crate::peer::paths::{path_event, put_path};
+use crate::peer::{Error, control, lines, past};
 
 const fn reason(gap: Gap) -> &'static str {
     match gap {
@@ -70,7 +69,7 @@ pub(super) fn print_log(
     };
     let text = |change: &Change| {
         let (what, size) = what(change);
-        let size = size.map_or_else(String::new, |size| format!("  {}", counted(size, "byte")));
+        let size = size.map_or_default(|size| format!("  {}", counted(size, "byte")));
         let author = device_names.name(&change.device);
         format!("{}  {}  {author:<8}  {what:<7}  {}{size}", change.time, short_id(&change.id), change.path)
     };
@@ -133,8 +132,9 @@ pub(super) fn print_items(items: impl Iterator<Item = (RelPath, Item)>, output: 
             Item::Special(_) => format!(" ({})", what.replace('_', " ")),
             Item::Plain(Entry::File { .. } | Entry::Symlink { .. }) => String::new(),
         };
-        let target = target.as_deref().map_or_else(String::new, |target| format!(" -> {}", escape::harmless(target)));
-        let (mode, time) = (mode.unwrap_or_else(|| "-".to_owned()), time.map_or_else(|| "-".to_owned(), format_time));
+        let target = target.as_deref().map_or_default(|target| format!(" -> {}", escape::harmless(target)));
+        let mode = mode.unwrap_or_else(|| "-".to_owned());
+        let time = time.map_or_else(|| "-".to_owned(), format_time);
         format!("{mode:>3}  {size:>12}  {time:<20}  {path}{mark}{target}")
     };
     output.results(items, json, text)
@@ -172,10 +172,13 @@ pub(super) fn print_diff(
         let mut json = json!({ "event": "diff", "what": what });
         put_path(&mut json, "path", path);
         json["from"] = Value::Null;
-        source.into_iter().for_each(|source| put_path(&mut json, "from", source));
-        (json["bytes_before"], json["bytes"]) = (bytes(before).into(), bytes(after).into());
+        if let Some(source) = source {
+            put_path(&mut json, "from", source);
+        }
+        json["bytes_before"] = bytes(before).into();
+        json["bytes"] = bytes(after).into();
         output.result(&json, || {
-            let size = |entry| bytes(entry).map_or_else(String::new, |bytes| format!("  {bytes} bytes"));
+            let size = |entry| bytes(entry).map_or_default(|bytes| format!("  {bytes} bytes"));
             match (source, what) {
                 (Some(source), _) => format!("renamed  {source} -> {path}"),
                 (_, "changed" | "deleted") if bytes(after).is_none() => format!("{what:<7}  {path}{}", size(before)),
@@ -196,7 +199,9 @@ pub(super) fn print_diff(
                         output.line(&escape::harmless(&format!("--- {path}")))?;
                         output.line(&escape::harmless(&format!("+++ {path}")))?;
                     }
-                    patch.lines().try_for_each(|line| output.line(&escape::harmless(line)))?;
+                    for line in patch.lines() {
+                        output.line(&escape::harmless(line))?;
+                    }
                 }
                 _ if before.or(after).is_some_and(Item::is_directory) => {}
                 (Err(gap), _) | (_, Err(gap)) => output.line(&format!("  ({})", reason(gap)))?,
@@ -268,20 +273,23 @@ pub(super) fn print_blame(
     })?;
     let cut_at = cut.map(|(owner, _)| owner);
     for (number, (line, owner)) in (1..).zip(text.split_inclusive('\n').zip(&owners)) {
-        let (event, line) = (&versions[*owner], line.trim_end_matches('\n'));
+        let event = &versions[*owner];
+        let line = line.trim_end_matches('\n');
         let device = &event.device;
         let json = json!({
             "event": "line", "line": number, "id": event.id.to_string(), "time": event.time.to_string(),
             "device": device.to_string(), "name": device_names.given_name(device), "text": line, "or_before": cut_at == Some(*owner),
         });
         output.result(&json, || {
-            let (author, when) = (device_names.name(device), format_time(event.time));
+            let author = device_names.name(device);
+            let when = format_time(event.time);
             let mark = if cut_at == Some(*owner) { '^' } else { ' ' };
             format!("{}{mark} {author:<8}  {when}  {}", short_id(&event.id), escape::harmless(line))
         })?;
     }
     if let Some((owner, gap)) = cut.filter(|(owner, _)| owners.contains(owner)) {
-        let (oldest, why) = (format_time(versions[owner].time), reason(gap));
+        let oldest = format_time(versions[owner].time);
+        let why = reason(gap);
         tracing::warn!(
             "lines marked ^ are from {oldest} or earlier; the version before that cannot be shown, because {why}"
         );
@@ -349,7 +357,7 @@ pub(super) fn why(path: &RelPath, home: &Home, output: &Output) -> Result<(), Fa
     }
     let device_names = DeviceNames::of(home).map_err(of_sync)?;
     let change = |id: &EventId| history.get(id).map(Change::from);
-    let describe = |id: &EventId| change(id).map(|change| describe_change(&change, &device_names)).unwrap_or_default();
+    let describe = |id: &EventId| change(id).map_or_default(|change| describe_change(&change, &device_names));
     let list = |ids: &[EventId]| ids.iter().map(|id| format!("\n  {}", describe(id))).collect::<String>();
     let json = |rule: &str, winner: Option<&EventId>, others: &[EventId]| why_event(path, rule, winner, others);
     let (json, text) = match tree.why(path) {

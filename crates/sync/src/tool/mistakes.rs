@@ -3,14 +3,14 @@
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
+use clap::CommandFactory;
+use netbelt_base::quote::quote;
+use netbelt_cli::Failure;
+
+use super::args::{Args, Command, Pair, Prefer, Run};
 use crate::peer::compare::Direction;
 use crate::peer::home::Home;
 use crate::peer::with::Target;
-use clap::CommandFactory;
-
-use super::args::{Args, Command, Pair, Prefer, Run};
-use netbelt_base::quote::quote;
-use netbelt_cli::Failure;
 
 /// Makes `sync-peer DIR` parse, so that [`check`] can answer it.
 pub(super) fn add_subcommand(mut given: Vec<OsString>) -> Vec<OsString> {

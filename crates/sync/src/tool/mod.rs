@@ -6,6 +6,15 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use netbelt_base::helpers::counted;
+use netbelt_cli::signals::interruptible;
+use netbelt_cli::{Common, Failure, Kind, Output, Tool, signals};
+use netbelt_wire::hex;
+use remedies::of_sync;
+use serde_json::{Value, json};
+use tokio::time::{Instant, timeout};
+
+use crate::merge::{DeviceId, RelPath};
 use crate::peer::backup::origin::Origin;
 use crate::peer::home::Home;
 use crate::peer::paths::display_path;
@@ -14,16 +23,6 @@ use crate::peer::status::SyncStatus;
 use crate::peer::with::{RestoreOptions, Selection};
 use crate::peer::worker::BLOCKED_TIMEOUT;
 use crate::peer::{Error, control};
-use serde_json::{Value, json};
-use tokio::time::{Instant, timeout};
-
-use crate::merge::{DeviceId, RelPath};
-use netbelt_base::helpers::counted;
-use netbelt_cli::signals;
-use netbelt_cli::signals::interruptible;
-use netbelt_cli::{Common, Failure, Kind, Output, Tool};
-use netbelt_wire::hex;
-use remedies::of_sync;
 
 mod advice;
 mod args;
@@ -69,7 +68,7 @@ use stop::until_signal;
 use synchronise::synchronise;
 use temporary_engine::request_or_run;
 
-const NO_TIME_LIMIT: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+const NO_TIME_LIMIT: Duration = Duration::from_hours(876000);
 /// Interval at which `sync-peer wait` checks whether the synchronisation is stuck.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -108,7 +107,8 @@ impl Tool for Args {
     async fn run(self, output: &Output) -> Result<(), Failure> {
         let output = &if self.only_prints() { output.clone() } else { output.past_close() };
         mistakes::check(&self.what)?;
-        let (dir, below) = (&self.what.dir().clone(), self.below.as_deref());
+        let dir = &self.what.dir().clone();
+        let below = self.below.as_deref();
         let origin = || Origin::open(dir).map_err(of_sync);
         let path_in = |path: &OsStr| path_args::path_in(dir, below, path);
         let shows_progress = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
@@ -309,7 +309,8 @@ fn print_id(home: &Home, output: &Output) -> Result<(), Failure> {
 
 async fn untrust(origin: &Origin, given: &str) -> Result<(), Failure> {
     let first = home_of_peer(origin, given);
-    let (id, dir) = (find_peer(first.unwrap_or_else(|| origin.home()), given)?, origin.home().root.display());
+    let id = find_peer(first.unwrap_or_else(|| origin.home()), given)?;
+    let dir = origin.home().root.display();
     if first.is_none() {
         let why = format!("{dir} does not trust {id}: sync-peer status {dir} lists the trusted peers");
         return Err(Failure::new(Kind::No, why));
@@ -358,7 +359,8 @@ async fn wait(
     time: Duration,
     output: &Output,
 ) -> Result<(), Failure> {
-    let (trusted, dir) = (home.trusted().map_err(of_sync)?, home.root.display());
+    let trusted = home.trusted().map_err(of_sync)?;
+    let dir = home.root.display();
     if let Some(stranger) = peers.iter().find(|peer| !trusted.contains_key(peer)) {
         return Err(Failure::usage(format!("{dir} does not trust {stranger}: sync-peer status {dir} lists its peers")));
     }
@@ -409,7 +411,8 @@ async fn wait(
 
 /// Waits until the synchronisation with `peers` has been stuck for `BLOCKED_TIMEOUT`, and returns the status.
 async fn wait_until_blocked(home: &Home, peers: &[String]) -> SyncStatus {
-    let (mut since, mut warn_at) = (Instant::now(), Some(Instant::now() + 2 * BLOCKED_TIMEOUT));
+    let mut since = Instant::now();
+    let mut warn_at = Some(Instant::now() + 2 * BLOCKED_TIMEOUT);
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let now = control::status(home).await;

@@ -4,11 +4,9 @@ use std::fs;
 use std::io::{self, BufRead, IsTerminal};
 use std::pin::pin;
 
-use crate::peer::Error;
-use crate::peer::backup::origin::Origin;
-use crate::peer::home::Home;
-use crate::peer::pair::{HANDSHAKE_TIMEOUT, Hint, dial, find};
-use crate::peer::with::check_new;
+use netbelt_base::{stdio, threads};
+use netbelt_cli::signals::interruptible;
+use netbelt_cli::{Failure, Kind, OrFail, Output};
 use rustix::termios::{QueueSelector, tcflush};
 use serde_json::json;
 use tokio::sync::oneshot;
@@ -17,12 +15,13 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::args::Pair;
 use super::remedies::of_sync;
 use super::synchronise::listen;
+use crate::peer::Error;
+use crate::peer::backup::origin::Origin;
+use crate::peer::home::Home;
 use crate::peer::noise::HandshakeError;
+use crate::peer::pair::{HANDSHAKE_TIMEOUT, Hint, dial, find};
 use crate::peer::pairing::PairingMessage;
-use netbelt_base::stdio;
-use netbelt_base::threads;
-use netbelt_cli::signals::interruptible;
-use netbelt_cli::{Failure, Kind, OrFail, Output};
+use crate::peer::with::check_new;
 
 const NO_MULTICAST: &str =
     ": try again. If the network drops multicast, pass --listen HOST:PORT here, and that address on the other machine";
@@ -104,7 +103,8 @@ async fn pair(home: &Home, options: Pair, output: &Output) -> Result<(), Failure
     )?;
     // Wait until both users have confirmed the code. A "no" from either user ends the wait at once.
     let mut answer = pin!(read_confirmation());
-    let (mut own, mut theirs) = (false, false);
+    let mut own = false;
+    let mut theirs = false;
     while !own || !theirs {
         let (side, is_same) = tokio::select! {
             answered = &mut answer, if !own => {

@@ -4,15 +4,15 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use crate::peer::backup::origin;
-use crate::peer::backup::origin::Origin;
-use crate::peer::home::Home;
 use clap::{CommandFactory, Parser};
+use netbelt_cli::{Failure, Kind};
 
 use super::args::{Args, Command};
 use super::remedies::of_sync;
 use crate::merge::{DeviceId, RelPath};
-use netbelt_cli::{Failure, Kind};
+use crate::peer::backup::origin;
+use crate::peer::backup::origin::Origin;
+use crate::peer::home::Home;
 
 /// Adds the DIR argument if the command line has none and the working directory is inside a synchronised directory or a source.
 pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
@@ -34,7 +34,7 @@ pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
     // A backup of a subdirectory does not change what that name means in a synchronised directory.
     let is_prepared = |dir: &Path| {
         has_state(dir)
-            || is_source(dir) && !(has_state(root) && dir.canonicalize().is_ok_and(|it| it.starts_with(root)))
+            || (is_source(dir) && !(has_state(root) && dir.canonicalize().is_ok_and(|it| it.starts_with(root))))
     };
     let names_one = |args: &Args| matches!(args.what, Command::Init { .. }) || is_prepared(args.what.dir());
     // Check whether the user gave DIR. Counting the arguments is not enough, because a script may pass DIR and omit the next argument. An
@@ -43,7 +43,7 @@ pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
     let takes_only_dirs = given[name] == "run" || given[name] == "once";
     let is_dir = |word: &OsString| {
         let word = Path::new(word);
-        word.is_absolute() && (takes_only_dirs || !word.starts_with(root)) || is_prepared(word)
+        (word.is_absolute() && (takes_only_dirs || !word.starts_with(root))) || is_prepared(word)
     };
     if given[name..].windows(2).any(|pair| pair[0] != "--with" && is_dir(&pair[1])) {
         return given;
@@ -52,7 +52,7 @@ pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
         return given;
     }
     let mut below = OsString::from("--below=");
-    below.push(here.strip_prefix(root).unwrap_or(&here));
+    below.push(here.trim_prefix(root));
     let mut complete = given.clone();
     complete.splice(name + 1..name + 1, [below, root.into()]);
     if Args::try_parse_from(&complete).is_ok() { complete } else { given }
@@ -103,7 +103,8 @@ pub(super) fn unambiguous_path_in(dir: &Path, below: Option<&OsStr>, path: &OsSt
         absolute(Path::new(path)).strip_prefix(absolute(dir)).ok().and_then(|other| normalise(other, path).ok());
     let Some(other) = other.filter(|other| *other != found) else { return Ok(found) };
     if has_had(dir, &other)? {
-        let (dir, path) = (dir.display(), path.to_string_lossy());
+        let dir = dir.display();
+        let path = path.to_string_lossy();
         return Err(Failure::usage(format!(
             "'{path}' can mean {dir}/{found} or {dir}/{other}: pass the absolute path of the file"
         )));
@@ -158,7 +159,8 @@ pub(super) fn find_peer(home: &Home, given: &str) -> Result<DeviceId, Failure> {
         found.extend(peers.keys().filter(|id| id.to_string().starts_with(given)));
     }
     let status = format!("sync-peer status {}", home.root.display());
-    let (given, count) = (given.escape_debug(), found.len());
+    let given = given.escape_debug();
+    let count = found.len();
     match found[..] {
         [id] => Ok(*id),
         [] => Err(Failure::of(Kind::Usage, not_an_id)

@@ -1,13 +1,13 @@
 //! The progress bar of `run`, `once`, `restore` and `verify`.
 
-use netbelt_os::lock::Mutex;
 use std::sync::{Arc, MutexGuard};
 
-use crate::peer::status::{Amount, Progress};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-
 use netbelt_base::helpers::counted;
 use netbelt_cli::bar;
+use netbelt_os::lock::Mutex;
+
+use crate::peer::status::{Amount, Progress};
 
 /// A bar that is visible while work is left. Without a terminal, it does nothing.
 #[derive(Clone, Default)]
@@ -30,13 +30,19 @@ impl Bar {
     }
 
     pub(super) fn show(&self, left: Amount) {
-        self.state().into_iter().for_each(|mut state| state.set(0, left));
+        if let Some(mut state) = self.state() {
+            state.set(0, left);
+        }
     }
 
     /// Returns the function through which a partner reports. It does not keep the bar on the screen.
     pub(super) fn for_partner(&self) -> Option<Progress> {
         let state = Arc::downgrade(self.0.as_ref()?);
-        Some(Arc::new(move |left| Self(state.upgrade()).state().into_iter().for_each(|mut state| state.set(1, left))))
+        Some(Arc::new(move |left| {
+            if let Some(mut state) = Self(state.upgrade()).state() {
+                state.set(1, left);
+            }
+        }))
     }
 
     /// Takes the bar off the screen while `print` runs.
@@ -48,7 +54,9 @@ impl Bar {
     }
 
     pub(super) fn clear(&self) {
-        self.state().into_iter().for_each(|mut state| *state = State::default());
+        if let Some(mut state) = self.state() {
+            *state = State::default();
+        }
     }
 }
 
@@ -56,7 +64,8 @@ impl State {
     fn set(&mut self, side: usize, left: Amount) {
         let before = std::mem::replace(&mut self.left[side], left);
         let [here, there] = self.left;
-        let (files, bytes) = (here.files.saturating_add(there.files), here.bytes.saturating_add(there.bytes));
+        let files = here.files.saturating_add(there.files);
+        let bytes = here.bytes.saturating_add(there.bytes);
         if files == 0 {
             *self = Self::default();
             return;

@@ -3,11 +3,10 @@
 use std::io::Write;
 use std::path::Path;
 
-use crate::peer::backup::origin::Origin;
-use crate::peer::changes::Item;
-use crate::peer::home::Home;
-use crate::peer::trace::trace;
-use crate::peer::with::Selection;
+use netbelt_base::quote::quote;
+use netbelt_cli::signals::interruptible;
+use netbelt_cli::{Failure, Output};
+use netbelt_wire::trace::json::named_lines;
 
 use super::path_args::{find_peer, home_of_peer};
 use super::progress::Bar;
@@ -15,10 +14,11 @@ use super::remedies::of_sync;
 use super::source::{Keeper, Place, argument};
 use super::{backup_history, history, report, with};
 use crate::merge::RelPath;
-use netbelt_base::quote::quote;
-use netbelt_cli::signals::interruptible;
-use netbelt_cli::{Failure, Output};
-use netbelt_wire::trace::json::named_lines;
+use crate::peer::backup::origin::Origin;
+use crate::peer::changes::Item;
+use crate::peer::home::Home;
+use crate::peer::trace::trace;
+use crate::peer::with::Selection;
 
 fn stores_trees(home: &Home) -> Result<bool, Failure> {
     home.stores_trees().map_err(of_sync)

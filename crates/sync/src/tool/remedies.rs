@@ -1,9 +1,9 @@
 //! Gives the errors of the library their exit codes and remedies.
 
+use netbelt_cli::{Code, Failure, Kind};
+
 use crate::engine::LogError;
 use crate::peer::Error;
-
-use netbelt_cli::{Code, Failure, Kind};
 
 pub(super) fn of_sync(error: Error) -> Failure {
     let mount = ". Mount its disk if that is missing, or else";

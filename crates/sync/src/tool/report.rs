@@ -4,14 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io;
 
-use crate::peer::backup::origin::Origin;
-use crate::peer::backup::overview::Overview;
-use crate::peer::home::Home;
-use crate::peer::past::{history_bytes, size_of};
-use crate::peer::paths::{path_and_reason, path_event, put_path};
-use crate::peer::status::Amount;
-use crate::peer::with::{Target, Verified};
-use crate::peer::{Error, control, verify};
+use netbelt_base::escape;
+use netbelt_base::helpers::counted;
+use netbelt_cli::{Failure, Kind, Output};
 use serde_json::json;
 
 use super::backups;
@@ -20,9 +15,14 @@ use super::remedies::of_sync;
 use crate::engine;
 use crate::folder::IgnoreRules;
 use crate::merge::RelPath;
-use netbelt_base::escape;
-use netbelt_base::helpers::counted;
-use netbelt_cli::{Failure, Kind, Output};
+use crate::peer::backup::origin::Origin;
+use crate::peer::backup::overview::Overview;
+use crate::peer::home::Home;
+use crate::peer::past::{history_bytes, size_of};
+use crate::peer::paths::{path_and_reason, path_event, put_path};
+use crate::peer::status::Amount;
+use crate::peer::with::{Target, Verified};
+use crate::peer::{Error, control, verify};
 
 /// Maximum number of waiting paths in the text of `status`.
 const MAX_WAITING_LINES: usize = 20;
@@ -88,7 +88,8 @@ pub(super) async fn status(origin: &Origin, output: &Output) -> Result<(), Failu
             now => (now.map_err(of_sync)?, None),
         }
     };
-    let (runs, has_answered) = (now.is_some(), matches!(now, Some(Ok(_))));
+    let runs = now.is_some();
+    let has_answered = matches!(now, Some(Ok(_)));
     let mut now = now.and_then(Result::ok).unwrap_or_default();
     let Holdings { all, different, conflicts, log_bytes: log, bad_rules } =
         Holdings::of(home, runs).map_err(of_sync)?;
@@ -127,7 +128,9 @@ pub(super) async fn status(origin: &Origin, output: &Output) -> Result<(), Failu
         "waiting": has_answered.then_some(&now.waiting), "receive_only": is_mirror, "backups": backups,
     });
     output.result(&json, || {
-        let (conflicts, log, left) = (counted(conflicts as u64, "conflict"), counted(log, "byte"), now.left);
+        let conflicts = counted(conflicts as u64, "conflict");
+        let log = counted(log, "byte");
+        let left = now.left;
         let mut text = format!(
             "folder {}: {all}, {conflicts}; {log} of log, {kept} of old versions\nid {}",
             home.folder,
@@ -159,7 +162,8 @@ pub(super) async fn status(origin: &Origin, output: &Output) -> Result<(), Failu
             }
         }
         for (id, peer) in &peers {
-            let (is_lacking, is_ignoring) = (now.lacking.contains(id), now.ignoring.contains(id));
+            let is_lacking = now.lacking.contains(id);
+            let is_ignoring = now.ignoring.contains(id);
             let is = match now.peers.get(id) {
                 Some(true) if is_ignoring => ": in sync; it ignores changes that are made here",
                 Some(true) if now.refused.contains(id) => ": in sync, except for files that it changed",
@@ -178,7 +182,7 @@ pub(super) async fn status(origin: &Origin, output: &Output) -> Result<(), Failu
             } else {
                 ""
             };
-            let name = peer.name.as_ref().map_or_else(String::new, |name| format!("{name}, "));
+            let name = peer.name.as_ref().map_or_default(|name| format!("{name}, "));
             text += &format!("\npeer {name}{id}{may}{is}");
         }
         text.extend(
@@ -245,7 +249,9 @@ pub(super) fn verify(home: &Home, bar: &Bar, output: &Output) -> Result<(), Fail
 
 pub(super) fn print_verified(target: &Target, verified: &Verified, output: &Output) -> Result<(), Failure> {
     let Verified { differences, amount, is_damaged, is_backup } = verified;
-    differences.iter().try_for_each(|(path, what)| print_difference(path, what, output))?;
+    for (path, what) in differences {
+        print_difference(path, what, output)?;
+    }
     print_summary(*amount, differences.len() as u64, output)?;
     if differences.is_empty() { Ok(()) } else { Err(mismatch(target, *is_damaged, *is_backup)) }
 }

@@ -6,13 +6,9 @@ use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 
-use crate::peer::backup::limits::Limits;
-use crate::peer::compare::Direction;
-use crate::peer::home::Home;
-use crate::peer::paths::{path_event, put_path};
-use crate::peer::with::{
-    Answer, Omitted, Outcome, Partner, PartnerOptions, RestoreOptions, Selection, Settings, Target, Terms,
-};
+use netbelt_base::helpers::counted;
+use netbelt_cli::batch::Batch;
+use netbelt_cli::{Failure, Kind, Output};
 use netbelt_os::folder::is_root;
 use serde_json::json;
 
@@ -21,9 +17,13 @@ use super::progress::Bar;
 use super::setup::{self, KEEP_ALL};
 use super::with;
 use crate::merge::RelPath;
-use netbelt_base::helpers::counted;
-use netbelt_cli::batch::Batch;
-use netbelt_cli::{Failure, Kind, Output};
+use crate::peer::backup::limits::Limits;
+use crate::peer::compare::Direction;
+use crate::peer::home::Home;
+use crate::peer::paths::{path_event, put_path};
+use crate::peer::with::{
+    Answer, Omitted, Outcome, Partner, PartnerOptions, RestoreOptions, Selection, Settings, Target, Terms,
+};
 
 impl RemoteProgram {
     /// Returns a partner for a command that only reads `target`.
@@ -105,7 +105,8 @@ impl Restore<'_> {
             Vec::from_iter(self.selections.iter().map(|it| format!("{quote}{}{quote}", it.path))).join(" ")
         };
         if Home::open(dir).and_then(|home| home.is_mirror()).unwrap_or(false) {
-            let (dir, option) = (dir.display(), if self.selections[0].reverted { " --reverted" } else { "" });
+            let dir = dir.display();
+            let option = if self.selections[0].reverted { " --reverted" } else { "" };
             return Err(Failure::usage(format!(
                 "{dir} is a mirror, which would revert the files: run sync-peer restore OTHER-DIR {} --with {dir}{option}",
                 names("")
@@ -177,7 +178,9 @@ impl Restore<'_> {
 
     fn event(&self, path: &RelPath, kept: Option<&RelPath>, omitted: &BTreeSet<Omitted>) -> String {
         let mut json = path_event("restore", path, json!({}));
-        kept.into_iter().for_each(|kept| put_path(&mut json, "kept", kept));
+        if let Some(kept) = kept {
+            put_path(&mut json, "kept", kept);
+        }
         if !omitted.is_empty() {
             json["left_out"] = json!(omitted);
         }

@@ -3,15 +3,15 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::engine::{Copies, Keep};
-use crate::peer::engine_thread::Config;
-use crate::peer::home::Home;
+use netbelt_cli::{Failure, Output, ready};
 use tokio_util::sync::CancellationToken;
 
 use super::args::Run;
 use super::event_output::describe;
 use super::remedies::of_sync;
-use netbelt_cli::{Failure, Output, ready};
+use crate::engine::{Copies, Keep};
+use crate::peer::engine_thread::Config;
+use crate::peer::home::Home;
 
 pub(super) const KEEP_ALL: Keep = Keep { age: Duration::MAX, bytes: u64::MAX };
 pub(super) const LATE: &str = "timed out before everything was synchronised: raise --timeout";

@@ -4,13 +4,8 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use crate::peer::backup::BEFORE_LAST_CHANGE;
-use crate::peer::backup::link::Link;
-use crate::peer::backup::origin;
-use crate::peer::backup::origin::Origin;
-use crate::peer::changes::Item;
-use crate::peer::home::Home;
-use crate::peer::with::{PartnerError, Selection, Target};
+use netbelt_base::quote::quote;
+use netbelt_cli::{Failure, Kind, Output};
 
 use super::advice::operand;
 use super::args::RemoteProgram;
@@ -20,8 +15,12 @@ use super::restore_with::Restore;
 use super::with;
 use crate::folder::FileSystem;
 use crate::merge::{Entry, RelPath};
-use netbelt_base::quote::quote;
-use netbelt_cli::{Failure, Kind, Output};
+use crate::peer::backup::link::Link;
+use crate::peer::backup::origin::Origin;
+use crate::peer::backup::{BEFORE_LAST_CHANGE, origin};
+use crate::peer::changes::Item;
+use crate::peer::home::Home;
+use crate::peer::with::{PartnerError, Selection, Target};
 
 /// The directory that has the history of the one that a command names.
 pub(super) enum Keeper {
@@ -48,7 +47,8 @@ impl Keeper {
         if backup.target.remote().is_some() {
             return Ok(Self::Remote(backup));
         }
-        let (source, target) = (link.home.root.display(), backup.target);
+        let source = link.home.root.display();
+        let target = backup.target;
         let Some(home) = origin::local_backup(link) else {
             return Err(Failure::local(format!("the backup of {source} is not in {target}: mount its disk")));
         };
@@ -83,7 +83,7 @@ impl Place {
     fn over_ssh(&self, subcommand: &str, arguments: &[String]) -> String {
         let (host, path) = self.target.remote().unwrap_or(("", Path::new("")));
         // The command starts in the home directory.
-        let path = path.strip_prefix("~").unwrap_or(path);
+        let path = path.trim_prefix("~");
         let path = if path.as_os_str().is_empty() { Path::new(".") } else { path };
         let program = self.program.remote_path.as_deref().unwrap_or("sync-peer");
         let mut words = vec![program.to_owned(), subcommand.to_owned(), operand(path)];

@@ -2,12 +2,11 @@
 
 use std::pin::pin;
 
-use rustix::process::Signal;
-use tokio_util::sync::CancellationToken;
-
 use netbelt_base::signals::listen_unless_ignored;
 use netbelt_cli::signals::Signals;
 use netbelt_cli::{Failure, Kind, OrFail};
+use rustix::process::Signal;
+use tokio_util::sync::CancellationToken;
 
 const HANGUP: u8 = 1;
 

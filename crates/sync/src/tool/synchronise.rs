@@ -6,18 +6,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::peer::Error;
-use crate::peer::add_rules::{add_rules, is_in_work_tree, put_on_standby};
-use crate::peer::connect::{Connections, Miss};
-use crate::peer::device_names::DeviceNames;
-use crate::peer::discover::discover;
-use crate::peer::engine_thread::{Config, Event};
-use crate::peer::home::{Home, is_locked};
-use crate::peer::rate::RateLimiter;
-use crate::peer::status::SyncStatus;
-use crate::peer::with::Partner;
-use crate::peer::with::Unchanged;
-use crate::peer::worker::{Briefing, Worker, wait_until_all_blocked};
+use netbelt_base::helpers::at;
+use netbelt_base::{escape, tcp, threads};
+use netbelt_cli::helpers::{bind_failure, resolve};
+use netbelt_cli::{Failure, Kind, OrFail, Output, ready};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
@@ -32,12 +24,17 @@ use super::setup::{LATE, Mode, announce, config_of};
 use super::tally::Tally;
 use super::{advice, with};
 use crate::engine::Notice;
-use netbelt_base::escape;
-use netbelt_base::helpers::at;
-use netbelt_base::tcp;
-use netbelt_base::threads;
-use netbelt_cli::helpers::{bind_failure, resolve};
-use netbelt_cli::{Failure, Kind, OrFail, Output, ready};
+use crate::peer::Error;
+use crate::peer::add_rules::{add_rules, is_in_work_tree, put_on_standby};
+use crate::peer::connect::{Connections, Miss};
+use crate::peer::device_names::DeviceNames;
+use crate::peer::discover::discover;
+use crate::peer::engine_thread::{Config, Event};
+use crate::peer::home::{Home, is_locked};
+use crate::peer::rate::RateLimiter;
+use crate::peer::status::SyncStatus;
+use crate::peer::with::{Partner, Unchanged};
+use crate::peer::worker::{Briefing, Worker, wait_until_all_blocked};
 
 /// If no peer has connected after this time, a hint is logged.
 const NO_PEER_HINT_DELAY: Duration = Duration::from_secs(15);
@@ -74,8 +71,9 @@ pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result
     ready::expect(runs.len());
     let mut ends = Vec::new();
     for run in runs {
-        let (mode, rates, output) =
-            (Mode { shows_progress: false, ..mode.clone() }, Arc::clone(&rates), output.clone());
+        let mode = Mode { shows_progress: false, ..mode.clone() };
+        let rates = Arc::clone(&rates);
+        let output = output.clone();
         let (result_sender, ended) = oneshot::channel();
         let work = move |runtime: &Runtime| {
             let dir = run.dir.display().to_string();
@@ -150,7 +148,8 @@ async fn synchronise_one(
         },
     };
     let ready_output = &if shows_ready { output.clone() } else { output.beside(true) };
-    let (tally, label) = (is_plain.then(Tally::default), printer.label());
+    let tally = is_plain.then(Tally::default);
+    let label = printer.label();
     let print_result = |peer: String| match &tally {
         Some(tally) => output.line(&escape::harmless(&format!("{label}{}", tally.line(&peer)))),
         None => Ok(()),
@@ -195,7 +194,8 @@ async fn synchronise_one(
         let dir = run.dir.display();
         tracing::warn!("{dir} has no peers yet: add one with sync-peer pair {dir}");
     } else if once.is_none() && partner.is_none() {
-        let (id, mut status_receiver) = (home.id(), worker.status.clone());
+        let id = home.id();
+        let mut status_receiver = worker.status.clone();
         tokio::spawn(async move {
             if timeout(NO_PEER_HINT_DELAY, status_receiver.wait_for(|now| !now.peers.is_empty())).await.is_err() {
                 tracing::info!(
@@ -229,7 +229,8 @@ async fn synchronise_one(
     }
     let connections = port.map(|port| connect(&worker, port, &run, rates));
 
-    let (mut status_receiver, last) = (worker.status.clone(), worker.status.clone());
+    let mut status_receiver = worker.status.clone();
+    let last = worker.status.clone();
     let mut peers = String::new();
     let is_done = |now: &SyncStatus| {
         bar.show(now.left);
@@ -313,7 +314,8 @@ fn connect(
 ) -> Arc<Connections> {
     let connections = worker.connect(listener, &run.peer, rates);
     if !run.no_discovery {
-        let (connections, interface) = (Arc::clone(&connections), run.interface.clone());
+        let connections = Arc::clone(&connections);
+        let interface = run.interface.clone();
         tokio::spawn(async move {
             if let Err(error) = discover(connections, addr.port(), interface.as_deref()).await {
                 tracing::warn!("cannot search for peers on the local network: {error}. Name them with --peer");
@@ -330,7 +332,10 @@ fn timeout_error(
     used_discovery: bool,
     with_remedy: Option<&str>,
 ) -> Failure {
-    let Some(connections) = connections.filter(|_| now.peers.is_empty()) else { return deadline_error(LATE, now) };
+    if !now.peers.is_empty() {
+        return deadline_error(LATE, now);
+    }
+    let Some(connections) = connections else { return deadline_error(LATE, now) };
     let Some(misses) = connections.misses() else {
         let why = "the connection was lost before everything was synchronised, and no peer connected again in time";
         return Failure::new(Kind::Unreachable, why).remedy(": check that sync-peer run is still running there");

@@ -1,14 +1,14 @@
 //! The last line of `sync-peer once` on a terminal.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard};
 
-use crate::peer::engine_thread::Event;
+use netbelt_base::helpers::counted;
+use netbelt_os::lock::Mutex;
 
 use crate::engine::Notice;
 use crate::merge::{Batch, RelPath};
-use netbelt_base::helpers::counted;
+use crate::peer::engine_thread::Event;
 
 /// Counts on the thread of the engine. Clones share the counts.
 #[derive(Clone, Default)]

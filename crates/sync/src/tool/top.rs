@@ -4,23 +4,23 @@ use std::collections::VecDeque;
 use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
 
-use crate::peer::control;
-use crate::peer::device_names::DeviceNames;
-use crate::peer::home::Home;
-use crate::peer::paths::path_and_reason;
-use crate::peer::request::Request;
 use console::{Alignment, pad_str, style};
 use indicatif::{HumanBytes, HumanDuration};
+use netbelt_base::escape::harmless;
+use netbelt_base::helpers::counted;
+use netbelt_cli::screen::Screen;
+use netbelt_cli::{Failure, Kind, OrFail, Output};
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
 use super::errors::not_running_error;
 use super::remedies::of_sync;
 use crate::merge::DeviceId;
-use netbelt_base::escape::harmless;
-use netbelt_base::helpers::counted;
-use netbelt_cli::screen::Screen;
-use netbelt_cli::{Failure, Kind, OrFail, Output};
+use crate::peer::control;
+use crate::peer::device_names::DeviceNames;
+use crate::peer::home::Home;
+use crate::peer::paths::path_and_reason;
+use crate::peer::request::Request;
 
 /// Interval between status requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -122,7 +122,10 @@ impl View {
 
     /// Formats the download speed and the estimated remaining time.
     fn speed(&self, left: u64) -> String {
-        let Some((since, before)) = self.samples.front().filter(|_| left > 0) else { return String::new() };
+        if left == 0 {
+            return String::new();
+        }
+        let Some((since, before)) = self.samples.front() else { return String::new() };
         let speed = before.saturating_sub(left) as f64 / since.elapsed().as_secs_f64().max(0.001);
         if speed < 1.0 {
             return String::new();
@@ -133,7 +136,8 @@ impl View {
 }
 
 fn head(home: &Home, now: &Value) -> String {
-    let (files, conflicts) = (now["files"].as_u64().unwrap_or_default(), now["conflicts"].as_u64().unwrap_or_default());
+    let files = now["files"].as_u64().unwrap_or_default();
+    let conflicts = now["conflicts"].as_u64().unwrap_or_default();
     let (left, bytes) = (&now["left"]["files"], now["left"]["bytes"].as_u64().unwrap_or_default());
     let is = match left.as_u64().unwrap_or_default() {
         0 if now["settled"] == true => "up to date".to_owned(),
@@ -158,7 +162,8 @@ fn peers(home: &Home, now: &Value) -> Result<Vec<String>, Failure> {
 
 fn downloads(now: &Value) -> Vec<String> {
     let lines = list(&now["coming"]).iter().map(|file| {
-        let (left, size) = (file["left"].as_u64().unwrap_or_default(), file["bytes"].as_u64().unwrap_or_default());
+        let left = file["left"].as_u64().unwrap_or_default();
+        let size = file["bytes"].as_u64().unwrap_or_default();
         let done = (BAR_WIDTH as u128 * u128::from(size.saturating_sub(left)) / u128::from(size.max(1))) as usize;
         let bar = format!("[{}{}]", "=".repeat(done), " ".repeat(BAR_WIDTH - done.min(BAR_WIDTH)));
         plain(&format!("  {bar} {:>10}  {}", HumanBytes(size).to_string(), text(&file["path"])))

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::peer::engine_thread::{Config, Event};
-use crate::peer::with::{AGENT, Mismatch, Partner, PartnerError, PartnerOptions, Settings, Target, Terms, agent};
+use netbelt_base::quote::quote;
 use netbelt_base::ssh::{self, Program};
+use netbelt_cli::{Failure, Kind, OrFail, Output, signals};
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -19,8 +19,8 @@ use super::ignore_options::Scope;
 use super::progress::Bar;
 use super::remedies::of_sync;
 use crate::engine::Notice;
-use netbelt_base::quote::quote;
-use netbelt_cli::{Failure, Kind, OrFail, Output, signals};
+use crate::peer::engine_thread::{Config, Event};
+use crate::peer::with::{AGENT, Mismatch, Partner, PartnerError, PartnerOptions, Settings, Target, Terms, agent};
 
 /// How long a command that has failed or was stopped waits for the agent, which also stops on its own.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -72,7 +72,8 @@ impl RemoteProgram {
     ) -> Result<Partner, Failure> {
         let program = Program::new(AGENT.name, self.bring, self.remote_path.clone());
         let program = program.or_local(|| "--bring cannot read this program")?;
-        let (name, output) = (target.to_string(), output.clone());
+        let name = target.to_string();
+        let output = output.clone();
         let on_warning = Arc::new(move |text: &str| {
             if output.is_json() {
                 // A closed stdout must not stop the synchronisation.
@@ -97,7 +98,8 @@ pub(super) async fn close(partner: Partner, dir: &Path, must_confirm: bool) -> R
 }
 
 pub(super) fn failure(error: PartnerError, dir: &Path) -> Failure {
-    let (dir, anew) = (dir.display(), ". Mount its disk, or to fill it anew, run sync-peer");
+    let dir = dir.display();
+    let anew = ". Mount its disk, or to fill it anew, run sync-peer";
     let (kind, remedy) = match error {
         PartnerError::Local(error) => return of_sync(error),
         PartnerError::Rules(_) => (Kind::Usage, String::new()),

@@ -5,13 +5,12 @@ use std::io::Write as _;
 use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
-use serde::Serialize;
-
 use netbelt_base::address::canonical;
 use netbelt_base::escape::push_escaped;
 use netbelt_udp::receiver::Datagram;
 use netbelt_udp::stamp::Stamp;
 use netbelt_wire::hex;
+use serde::Serialize;
 
 /// The prefixes of a datagram's output line: one for text mode and one for JSON mode.
 pub(super) const LINE_STARTS: [&str; 2] = ["Received ", r#"{"event":"packet""#];
@@ -151,11 +150,11 @@ impl TimeFormatter {
 
 #[cfg(test)]
 mod tests {
+    use netbelt_udp::receiver::Destination;
     use proptest::prelude::*;
     use serde_json::{Value, json};
 
     use super::*;
-    use netbelt_udp::receiver::Destination;
 
     fn datagram(bytes: &[u8]) -> Datagram<'_> {
         let ip = [127, 0, 0, 1].into();

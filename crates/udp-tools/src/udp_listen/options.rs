@@ -7,15 +7,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
-use tokio::net::UdpSocket;
-
-use super::lines::LINE_STARTS;
-use crate::common::udp_failure;
 use netbelt_base::bind::may_try_next_address;
 use netbelt_base::stdio;
-use netbelt_cli::append;
 use netbelt_cli::helpers::resolve;
-use netbelt_cli::{Common, Failure, OrFail, args};
+use netbelt_cli::{Common, Failure, OrFail, append, args};
 use netbelt_udp::capture;
 use netbelt_udp::group::Group;
 use netbelt_udp::listener::Writer;
@@ -23,6 +18,10 @@ use netbelt_udp::receiver::Details;
 use netbelt_udp::socket::{self, Listen};
 use netbelt_udp::stamp::STAMP_BYTES;
 use netbelt_wire::defaults::{UDP_MAX_DATAGRAM, UDP_RCVBUF};
+use tokio::net::UdpSocket;
+
+use super::lines::LINE_STARTS;
+use crate::common::udp_failure;
 
 /// Largest receive buffer that a user may request. The kernel doubles the value and stores it in a signed 32-bit integer.
 const UDP_MAX_RCVBUF: usize = 1 << 30;

@@ -2,15 +2,15 @@
 
 use std::fmt;
 
-use serde::Serialize;
-use serde_json::Value;
-
-use crate::common::with_quantiles;
 use netbelt_base::address::canonical;
 use netbelt_base::helpers::counted;
 use netbelt_cli::measure::{microseconds, quantiles_text, time};
 use netbelt_udp::listener::Table;
 use netbelt_udp::runs::Run;
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::common::with_quantiles;
 
 /// The statistics for a periodic report or for the final summary. In text form, the last line shows the totals.
 #[derive(Debug, Serialize)]
@@ -41,13 +41,17 @@ pub(super) struct Event {
 
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.runs.iter().try_for_each(|run| writeln!(f, "{}", run.text))?;
+        for run in &self.runs {
+            writeln!(f, "{}", run.text)?;
+        }
         if let Some(count @ 1..) =
             self.dropped.map(|dropped| self.runs.iter().fold(0, |sum, run| run.lost.saturating_add(sum)).min(dropped))
         {
             writeln!(f, "up to {count} of the lost datagrams arrived, but met a full receive buffer: raise --rcvbuf")?;
         }
-        self.sources.iter().try_for_each(|sources| write!(f, "{sources}"))?;
+        if let Some(sources) = &self.sources {
+            write!(f, "{sources}")?;
+        }
         write!(f, "{}, {}, ", counted(self.packets, "packet"), counted(self.bytes, "byte"))?;
         match self.dropped {
             Some(dropped) => write!(f, "{dropped} dropped")?,

@@ -9,9 +9,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
-
-use super::values::{self, Rate};
-use crate::common::udp_failure;
 use netbelt_base::stdio;
 use netbelt_cli::{Common, Failure, Kind, OrFail, args};
 use netbelt_udp::payloads::{self, Feeder, Payloads};
@@ -20,6 +17,9 @@ use netbelt_udp::sender::{Options, Pace, Sender};
 use netbelt_udp::stamp::STAMP_BYTES;
 use netbelt_wire::defaults::{UDP_MAX_DATAGRAM, UDP_SEND_BATCH};
 use netbelt_wire::hex;
+
+use super::values::{self, Rate};
+use crate::common::udp_failure;
 
 /// Default size of a datagram with `--stamp`.
 const UDP_STAMPED_BYTES: usize = 64;

@@ -4,17 +4,17 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use serde::Serialize;
-use serde_json::Value;
-
-use super::options::Args;
-use crate::common::with_quantiles;
 use netbelt_base::helpers::counted;
 use netbelt_cli::measure::quantiles_text;
 use netbelt_udp::receiver::Datagram;
 use netbelt_udp::send_loop::SendLoop;
 use netbelt_udp::table::dropped;
 use netbelt_wire::hex;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::options::Args;
+use crate::common::with_quantiles;
 
 #[derive(Serialize)]
 struct Reply<'a> {
@@ -42,7 +42,8 @@ pub(super) fn reply_line(
 ) {
     if args.common.json {
         let text = if args.hex { None } else { std::str::from_utf8(reply.bytes).ok() };
-        let (hex, rtt_us) = (text.is_none().then(|| hex::of(reply.bytes)), rtt.map(|rtt| rtt.as_micros() as u64));
+        let hex = text.is_none().then(|| hex::of(reply.bytes));
+        let rtt_us = rtt.map(|rtt| rtt.as_micros() as u64);
         let event =
             Reply { event: "reply", from: reply.from, len: reply.len, text, hex: hex.as_deref(), number, rtt_us };
         serde_json::to_writer(&mut *out, &event).expect("a Vec takes all");
@@ -103,7 +104,7 @@ impl Event {
             None => ("interval", totals.started.elapsed()),
         };
         let seconds = span.as_secs_f64();
-        let round_trips = totals.round_trips.as_ref().filter(|_| args.wait_reply.is_some());
+        let round_trips = if args.wait_reply.is_some() { totals.round_trips.as_ref() } else { None };
         let mean = totals.bytes as f64 / totals.sent.max(1) as f64;
         // The first datagram is sent at time zero, so n datagrams span n - 1 intervals.
         let pps = if seconds > 0.0 { totals.sent.saturating_sub(1) as f64 / seconds } else { 0.0 };
@@ -129,7 +130,8 @@ impl Event {
 
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (sent, bytes) = (counted(self.sent, "datagram"), counted(self.bytes, "byte"));
+        let sent = counted(self.sent, "datagram");
+        let bytes = counted(self.bytes, "byte");
         write!(f, "sent {sent}, {bytes} in {:.3} s, {}/s", self.seconds, self.pps)?;
         if self.tells_bits {
             write!(f, ", {} Mbit/s", self.mbit_per_s)?;

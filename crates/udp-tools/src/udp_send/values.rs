@@ -15,7 +15,7 @@ pub(super) fn rate(text: &str) -> Result<Rate, String> {
     let (number, unit) = text.split_at(text.find(|c: char| c.is_ascii_alphabetic()).unwrap_or(text.len()));
     let unit = unit.to_ascii_lowercase();
     let number = number.trim().parse::<f64>().ok().filter(|number| (1e-3..=1e9).contains(number));
-    let rate = match (number, unit.strip_suffix("/s").unwrap_or(&unit)) {
+    let rate = match (number, unit.trim_suffix("/s")) {
         (Some(number), "") => Some(Rate::Datagrams(number)),
         (Some(number), "bit") => Some(Rate::Bits(number)),
         (Some(number), "kbit") => Some(Rate::Bits(number * 1e3)),

@@ -41,7 +41,8 @@ impl<F: FnMut(&Datagram<'_>, Option<&Stamp>, &mut Vec<u8>)> Listener<F> {
 
     /// Receives datagrams until `interrupt` ends, and returns its result. Returns `None` if the count is reached or a writer has failed.
     pub async fn listen<T>(&mut self, writers: &Writers, interrupt: impl Future<Output = T>) -> io::Result<Option<T>> {
-        let (mut interrupt, mut failed) = (pin!(interrupt), pin!(writers.failed()));
+        let mut interrupt = pin!(interrupt);
+        let mut failed = pin!(writers.failed());
         let mut chunk = Chunk::default();
         while let left @ 1.. = self.remaining() {
             tokio::select! {

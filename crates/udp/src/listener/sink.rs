@@ -3,6 +3,8 @@
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 
+use netbelt_base::helpers::unix_time;
+use netbelt_wire::defaults::UDP_REPLY_RATE;
 use tokio::net::UdpSocket;
 use tokio::time::Instant;
 
@@ -14,8 +16,6 @@ use crate::reply::{self, RateLimit, Withheld};
 use crate::runs::Runs;
 use crate::stamp::{STAMP_BYTES, Stamp};
 use crate::{capture, socket};
-use netbelt_base::helpers::unix_time;
-use netbelt_wire::defaults::UDP_REPLY_RATE;
 
 /// Number of hash buckets in the per-source rate limiter for replies.
 const UDP_REPLY_BUCKETS: usize = 4096;

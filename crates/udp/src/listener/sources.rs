@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 
-use serde::Serialize;
-
 use netbelt_base::address::canonical;
 use netbelt_base::helpers::counted;
+use serde::Serialize;
 
 /// Maximum number of sources for which a listener keeps separate statistics.
 const UDP_SOURCES: usize = 10_000;
@@ -52,7 +51,9 @@ impl Sources {
         all.sort_by_key(|(_, amount)| std::cmp::Reverse(amount.packets));
         let (shown, rest) = all.split_at(all.len().min(UDP_SOURCES_SHOWN));
         let mut others = self.others;
-        rest.iter().for_each(|(_, amount)| others.add(**amount));
+        for (_, amount) in rest {
+            others.add(**amount);
+        }
         let sources =
             shown.iter().map(|(from, amount)| Source { from: canonical(**from).to_string(), amount: **amount });
         Table { sources: sources.collect(), others: Some(others).filter(|others| others.packets > 0) }

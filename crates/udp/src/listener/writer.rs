@@ -4,9 +4,8 @@
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
-
 use netbelt_base::threads;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 /// Maximum bytes of output that a listener queues for a slow disk or reader. This is one second at 300,000 datagrams per second.
 pub(super) const UDP_QUEUE_BYTES: usize = 64 << 20;

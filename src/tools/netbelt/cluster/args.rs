@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use netbelt_cli::args;
 
 use crate::local_cluster::directory::{Cluster, NodeKind, SIZES};
 use crate::tools::key_options::KeyFiles;
-use netbelt_cli::args;
 
 #[derive(Debug, clap::Args)]
 #[command(about = "Run a cluster on this machine, and kill or disconnect its nodes", mut_arg("key_file", |option| option.global(true)))]

@@ -7,6 +7,10 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::{fs, io};
 
+pub(super) use args::Options;
+use args::{Action, Targets};
+use netbelt_cli::signals::interruptible;
+use netbelt_cli::{Code, Failure, Kind, Output};
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -15,10 +19,6 @@ use crate::local_cluster::error::{Error, cannot};
 use crate::local_cluster::process::{self, Process, Started};
 use crate::local_cluster::{destroy, requests};
 use crate::tools::key_options::KeyFiles;
-pub(super) use args::Options;
-use args::{Action, Targets};
-use netbelt_cli::signals::interruptible;
-use netbelt_cli::{Code, Failure, Kind, Output};
 
 const LEADER: &str = "leader";
 
@@ -96,7 +96,8 @@ fn key_paths(given: &KeyFiles, dir: &Path) -> Result<Vec<String>, Failure> {
 }
 
 async fn destroy(cluster: &Cluster, output: &Output) -> Result<(), Failure> {
-    let (dir, nodes) = (cluster.dir.to_string_lossy(), names(&cluster.nodes().collect::<Vec<_>>()));
+    let dir = cluster.dir.to_string_lossy();
+    let nodes = names(&cluster.nodes().collect::<Vec<_>>());
     if !destroy::run(cluster).await? {
         tracing::warn!("{dir} stays, because it contains files that `up` did not create");
     }
@@ -204,7 +205,8 @@ fn wipe(cluster: &Cluster, nodes: &[Node]) -> Result<(), Failure> {
 }
 
 async fn join(cluster: &Cluster, id: &str, at: &str) -> Result<Node, Failure> {
-    let (node, member) = (named(cluster, id)?, named(cluster, at)?);
+    let node = named(cluster, id)?;
+    let member = named(cluster, at)?;
     if cluster.kind != NodeKind::Raft {
         return Err(Failure::usage("only a raft-node can join. Use `restart`"));
     }

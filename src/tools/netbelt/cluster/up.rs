@@ -4,13 +4,13 @@ use std::env;
 use std::io::Write;
 use std::path::Path;
 
+use netbelt_base::stdio;
+use netbelt_cli::signals::Signals;
+use netbelt_cli::{Failure, Kind, Output, args};
 use serde_json::json;
 
 use super::args::Up;
 use crate::local_cluster::directory::{Cluster, Launcher, NodeKind, names};
-use netbelt_base::stdio;
-use netbelt_cli::signals::Signals;
-use netbelt_cli::{Failure, Kind, Output, args};
 
 pub(super) async fn run(
     kind: Option<NodeKind>,
@@ -24,7 +24,8 @@ pub(super) async fn run(
     let options = netbelt_cli::arguments().any(|word| word == "--").then_some(&up.options[..]);
     let choose = || Ok(Cluster { launcher, ..choose(kind, dir, up)? });
     let (cluster, leaders) = crate::local_cluster::up::run(dir, options, choose, interruption).await?;
-    let (leader, addrs) = (names(&leaders).join(" "), cluster.addrs());
+    let leader = names(&leaders).join(" ");
+    let addrs = cluster.addrs();
     let json = json!({
         "event": "up", "dir": dir.to_string_lossy(), "addrs": addrs, "leader": leader, "leaderId": names(&leaders).first(),
     });
@@ -53,7 +54,8 @@ fn choose(kind: Option<NodeKind>, dir: &Path, up: &Up) -> Result<Cluster, Failur
         }
         return Ok(cluster);
     }
-    let (size, port) = (up.size.unwrap_or(3), port.unwrap_or(kind.default_port()));
+    let size = up.size.unwrap_or(3);
+    let port = port.unwrap_or(kind.default_port());
     Cluster::new(kind, dir, size, port)
         .ok_or_else(|| Failure::usage(format!("the first of {size} ports must be from 1 to {}", u16::MAX - (size - 1))))
 }

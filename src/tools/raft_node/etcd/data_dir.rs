@@ -3,12 +3,12 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
+use netbelt_cli::Failure;
 use netbelt_node::identity::data_dir::awaits_members;
 
 use super::members::Members;
 use super::settings::{BITNAMI_DATA, Settings};
 use crate::tools::raft_node::layout::locate;
-use netbelt_cli::Failure;
 
 /// The working directory of the image. etcd's older images run in `/`.
 const IMAGE_DIR: &str = "/var/lib/etcd";
@@ -33,7 +33,8 @@ fn has_data(home: &Path) -> bool {
 pub(super) fn choose(settings: &Settings, members: &Members) -> Result<PathBuf, Failure> {
     let dir = path(settings);
     check_volume(settings, &dir)?;
-    let (shown, home) = (dir.display(), locate(&dir, true)?);
+    let shown = dir.display();
+    let home = locate(&dir, true)?;
     if members.joins && members.others.is_empty() && !has_data(&home) {
         let why = format!("{shown} has no data, and there is no member to join. List them in --initial-cluster");
         return Err(settings.invalid("initial-cluster-state", why));
@@ -49,7 +50,9 @@ fn check_volume(settings: &Settings, dir: &Path) -> Result<(), Failure> {
     let of_older = (current == Path::new(IMAGE_DIR)).then(|| Path::new("/").join(dir));
     for theirs in of_bitnami.iter().chain(&of_older) {
         if let Some(volume) = volume_of(theirs).filter(|volume| !ours.starts_with(volume)) {
-            let (ours, theirs, volume) = (ours.display(), theirs.display(), volume.display());
+            let ours = ours.display();
+            let theirs = theirs.display();
+            let volume = volume.display();
             let why = format!(
                 "{ours} is outside the volume {volume}, where some images of etcd keep the data. Set it to {theirs}"
             );

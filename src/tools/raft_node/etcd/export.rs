@@ -6,7 +6,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use netbelt_base::atomic_file::{AtomicFile, dir_of};
-use netbelt_base::threads;
+use netbelt_base::{stdio, threads};
+use netbelt_cli::{Failure, Kind, OrFail, Output};
 use netbelt_node::raft::admin::backup::Backup;
 use netbelt_node::raft::admin::etcd_file::{ExportError, export, is_from_netbelt};
 use serde_json::json;
@@ -15,8 +16,6 @@ use crate::tools::backup_source;
 use crate::tools::backup_target::is_stdout;
 use crate::tools::raft_node::progress::Bar;
 use crate::tools::remedies::of_restore;
-use netbelt_base::stdio;
-use netbelt_cli::{Failure, Kind, OrFail, Output};
 
 /// The default of etcd's `--quota-backend-bytes`.
 const ETCD_QUOTA: u64 = 2 << 30;
@@ -66,7 +65,8 @@ pub(super) async fn run(Options { file, out, force }: Options, output: &Output) 
     let bar = Bar::new(output);
     let mut progress = bar.reporter();
     let convert = move || {
-        let (mut backup, mut writer) = (Backup::new(name, source), BufWriter::with_capacity(1 << 20, writer));
+        let mut backup = Backup::new(name, source);
+        let mut writer = BufWriter::with_capacity(1 << 20, writer);
         let contents = backup.verify_with(&mut progress)?;
         export(&mut backup, &contents, spool, &mut writer, &mut progress).map(|bytes| (contents, bytes))
     };
@@ -87,7 +87,9 @@ pub(super) async fn run(Options { file, out, force }: Options, output: &Output) 
             "the snapshot exceeds etcd's default quota. Start etcd with a --quota-backend-bytes above {bytes}"
         );
     }
-    let (keys, leases, revision) = (contents.keys(), contents.leases(), contents.header.version + 1);
+    let keys = contents.keys();
+    let leases = contents.leases();
+    let revision = contents.header.version + 1;
     let description = format!("{keys} keys, {leases} leases, revision {revision}, {bytes} bytes");
     if is_stdout(&out) {
         tracing::info!("{description}");

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use netbelt_base::tcp;
+use netbelt_cli::Failure;
+use netbelt_wire::defaults::CONNECT_TIMEOUT;
+use netbelt_wire::node_id::{InvalidNodeId, NodeId};
 use tokio::task::JoinSet;
 
 use super::settings::Settings;
 use super::url::Url;
-use netbelt_cli::Failure;
-use netbelt_wire::defaults::CONNECT_TIMEOUT;
-use netbelt_wire::node_id::{InvalidNodeId, NodeId};
 
 /// etcd takes this list as unset, whatever the node's name is.
 pub(super) const DEFAULT_LIST: &str = "default=http://localhost:2380";

@@ -5,20 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{ArgMatches, Command, FromArgMatches};
+use netbelt_cli::{Common, Failure, Kind, Output, Tool, arguments, ready, signals};
 use netbelt_node::http::access::port::Purpose;
 use netbelt_node::net::advertise::ServerAddress;
 use netbelt_node::net::setting_names::SettingNames;
 use netbelt_node::raft::start;
 use netbelt_node::raft::start::{Config, Notice};
 use netbelt_node::runtime::Site;
+use netbelt_wire::defaults::{ELECTION_TIMEOUT, HEARTBEAT, SNAPSHOT_EVERY};
+use netbelt_wire::node_id::NodeId;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use crate::tools::invocation::impl_parser;
 use crate::tools::node::{self, new_site, node_failure};
-use netbelt_cli::{Common, Failure, Kind, Output, Tool, arguments, ready, signals};
-use netbelt_wire::defaults::{ELECTION_TIMEOUT, HEARTBEAT, SNAPSHOT_EVERY};
-use netbelt_wire::node_id::NodeId;
 
 mod config_file;
 mod data_dir;
@@ -102,10 +102,13 @@ impl Tool for Invocation {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
-        let (stop, settings) = (signals::stop_token()?, self.settings?);
+        let stop = signals::stop_token()?;
+        let settings = self.settings?;
         let (site, config) = translate(&settings, &stop).await.map_err(|failure| settings.reword(failure))?;
         let first = |purpose| site.ports.iter().find(|port| port.purpose == purpose)?.listener.local_addr().ok();
-        let (id, addr, metrics_addr) = (site.id, first(Purpose::Clients).unwrap_or(site.addr), first(Purpose::Probes));
+        let id = site.id;
+        let addr = first(Purpose::Clients).unwrap_or(site.addr);
+        let metrics_addr = first(Purpose::Probes);
         let has_leader = Arc::new(Notify::new());
         let wakes = Arc::clone(&has_leader);
         let on_notice = move |notice| {
@@ -133,7 +136,8 @@ async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Sit
     let max_data = quota(settings)?;
     let max_history = settings.given("max-history").map(node::max_data).transpose();
     let max_history = max_history.map_err(|why| settings.invalid("max-history", why))?;
-    let (moved, peers_have_no_data) = (settings.switch("moved")?, settings.switch("peers-have-no-data")?);
+    let moved = settings.switch("moved")?;
+    let peers_have_no_data = settings.switch("peers-have-no-data")?;
     let data_dir = data_dir::choose(settings, &members)?;
     let join = if members.joins { members.contact().await } else { None };
 
@@ -191,7 +195,8 @@ fn quota(settings: &Settings) -> Result<Option<u64>, Failure> {
     const FLAG: &str = "quota-backend-bytes";
     let Some(text) = settings.given(FLAG) else { return Ok(None) };
     let bytes: i64 = text.parse().map_err(|_| settings.invalid(FLAG, "must be a number of bytes, without a unit"))?;
-    let (bytes, most) = (bytes.max(0).cast_unsigned(), start::data_limit_of_memory());
+    let bytes = bytes.max(0).cast_unsigned();
+    let most = start::data_limit_of_memory();
     if bytes > most {
         tracing::warn!("lowering {} to at most {most}, because all data is in memory", settings.source(FLAG));
     }

@@ -6,11 +6,14 @@ use clap::Command;
 
 /// Moves the names of the subcommands in front of all flags. `words` starts with the name of the program.
 pub(super) fn subcommands_first(root: &Command, mut words: Vec<OsString>) -> Vec<OsString> {
-    let (mut command, mut front, mut at) = (root, 1, 1);
+    let mut command = root;
+    let mut front = 1;
+    let mut at = 1;
     while let Some(word) = words.get(at).map(|word| word.to_string_lossy()) {
         if let Some(subcommand) = command.find_subcommand(&*word) {
             words[front..=at].rotate_right(1);
-            (command, front) = (subcommand, front + 1);
+            command = subcommand;
+            front += 1;
         } else if !word.starts_with('-') || word == "--" {
             break;
         } else if takes_next_word(root, &word) {

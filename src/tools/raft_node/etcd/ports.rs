@@ -4,6 +4,8 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use netbelt_base::tcp;
+use netbelt_cli::helpers::resolve;
+use netbelt_cli::{Failure, Kind, OrFail};
 use netbelt_client::tls::ciphers::Suites;
 use netbelt_client::tls::{self, Key, Keyring};
 use netbelt_node::http::access::port::{Port, Purpose};
@@ -15,8 +17,6 @@ use super::settings::{Settings, variable};
 use super::tls::{NAME_FLAGS, allowed_names, suites};
 use super::url::Url;
 use crate::tools::key_options::{Security, server_name};
-use netbelt_cli::helpers::resolve;
-use netbelt_cli::{Failure, Kind, OrFail};
 
 const FLAGS: [(&str, Purpose); 4] = [
     ("listen-peer-urls", Purpose::Peers),
@@ -86,7 +86,8 @@ impl Plan {
 
     /// Returns the ports, the first of which is for peers. Puts the chosen ports into the URLs.
     pub(super) async fn bind(&mut self) -> Result<Vec<(SocketAddr, Port)>, Failure> {
-        let (mut ports, mut exposed) = (Vec::<(SocketAddr, Port)>::new(), Vec::new());
+        let mut ports = Vec::<(SocketAddr, Port)>::new();
+        let mut exposed = Vec::new();
         for Listed { source, purpose, url } in &mut self.listed {
             let addrs = candidates(url).await.map_err(|failure| failure.context(&*source))?;
             // An address can be listed with both schemes, and under several names.
@@ -180,7 +181,7 @@ fn certificates(settings: &Settings, has_https: bool, suites: &Suites) -> Result
 }
 
 fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
-    one == other || one.port() == other.port() && (one.ip().is_unspecified() || other.ip().is_unspecified())
+    one == other || (one.port() == other.port() && (one.ip().is_unspecified() || other.ip().is_unspecified()))
 }
 
 /// Returns the addresses to try. As in Go, a name prefers IPv4, and 0.0.0.0 includes IPv6.

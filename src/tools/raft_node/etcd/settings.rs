@@ -6,14 +6,14 @@ use std::fmt::Display;
 use std::path::Path;
 
 use clap::{Arg, ArgMatches, Args as _, Command};
+use netbelt_base::escape::escaped;
+use netbelt_cli::{Common, Failure, Kind, args};
 use netbelt_node::raft::etcd::maintenance::ETCD_VERSION;
+use netbelt_protocols::kv::request::MAX_REQUEST_BYTES;
+use netbelt_protocols::kv::txn::MAX_OPERATIONS;
 
 use super::config_file::{self, ConfigFile};
 use super::flags::{self, Effect, NO_USERS, TABLE, USUAL};
-use netbelt_base::escape::escaped;
-use netbelt_cli::{Common, Failure, Kind, args};
-use netbelt_protocols::kv::request::MAX_REQUEST_BYTES;
-use netbelt_protocols::kv::txn::MAX_OPERATIONS;
 
 pub(crate) const NAME: &str = "etcd";
 
@@ -136,7 +136,8 @@ pub(super) struct Settings {
 
 impl Settings {
     pub(super) fn read(matches: &ArgMatches) -> Result<Self, Failure> {
-        let (mut found, mut unknown_variables) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut unknown_variables = Vec::new();
         for name in matches.ids().map(clap::Id::as_str).filter(|name| flags::find(name).is_some()) {
             let value = matches.get_one::<String>(name).cloned().unwrap_or_default();
             found.push((name.to_owned(), Given { source: format!("--{name}"), value, line: None }));
@@ -158,19 +159,22 @@ impl Settings {
         let path = named.map(|index| found.remove(index).1.value).or_else(of_bitnami);
         let file = path.as_deref().map(ConfigFile::read).transpose()?;
 
-        let (mut given, mut overridden) = (BTreeMap::<_, Given>::new(), Vec::new());
+        let mut given = BTreeMap::<_, Given>::new();
+        let mut overridden = Vec::new();
         for (name, setting) in found {
             if file.is_some() && !NOT_OF_ETCD.split(' ').any(|start| name.starts_with(start)) {
                 overridden.extend((!setting.value.is_empty()).then_some(setting.source));
             } else if let Some(other) = given.get(&name) {
-                let (one, other) = (&other.source, setting.source);
+                let one = &other.source;
+                let other = setting.source;
                 return Err(Failure::usage(format!("both {one} and {other} are set. Remove one of them")));
             } else {
                 given.insert(name, setting);
             }
         }
         for (name, setting) in file.iter().flat_map(|file| &file.settings) {
-            let (source, value) = (escaped(&setting.key).into_owned(), setting.value.clone());
+            let source = escaped(&setting.key).into_owned();
+            let value = setting.value.clone();
             given.entry(name.clone()).or_insert(Given { source, value, line: Some(setting.line) });
         }
         Ok(Self { given, file, overridden, unknown_variables, is_bitnami })
@@ -187,7 +191,9 @@ impl Settings {
             } else if !self.overridden.is_empty() {
                 tracing::warn!("{ignoring}");
             }
-            file.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+            for warning in &file.warnings {
+                tracing::warn!("{warning}");
+            }
         }
         let mut ignored = Vec::new();
         for (name, Given { source, value, .. }) in self.given.iter().filter(|(_, given)| !given.value.is_empty()) {

@@ -1,10 +1,10 @@
 //! Translates the flags that narrow TLS: versions, cipher suites, and the names of peers.
 
+use netbelt_cli::Failure;
 use netbelt_client::tls::ciphers::{self, Suites};
 use netbelt_node::net::x509::AllowedNames;
 
 use super::settings::Settings;
-use netbelt_cli::Failure;
 
 const MIN: &str = "tls-min-version";
 const MAX: &str = "tls-max-version";

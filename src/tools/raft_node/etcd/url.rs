@@ -3,9 +3,8 @@
 use std::fmt;
 use std::net::SocketAddr;
 
-use netbelt_node::net::peer_addrs::without_ipv4_brackets;
-
 use netbelt_cli::args;
+use netbelt_node::net::peer_addrs::without_ipv4_brackets;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Url {

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand, ValueEnum};
 use netbelt_base::threads;
+use netbelt_cli::{Common, Failure, Kind, OrFail, Output, Tool, signals};
 use netbelt_node::identity::data_dir::Named;
+use netbelt_wire::node_id::NodeId;
 use serde_json::json;
 
 use super::export;
@@ -16,8 +18,6 @@ use crate::tools::node::default_id;
 use crate::tools::raft_node::progress::Bar;
 use crate::tools::raft_node::restore::{Plan, restore};
 use crate::tools::raft_node::seeding::{Choices, HashCheck, Source};
-use netbelt_cli::{Common, Failure, Kind, OrFail, Output, Tool, signals};
-use netbelt_wire::node_id::NodeId;
 
 pub(crate) const NAME: &str = "etcdutl";
 
@@ -157,7 +157,7 @@ impl Restore {
             file: self.file,
             id,
             dir: self.data_dir.unwrap_or_else(|| server_directory(self.name).into()),
-            addr: own.map(|url| url.addr).unwrap_or_default(),
+            addr: own.map_or_default(|url| url.addr),
             others: others.into_iter().map(|(name, url)| (name, url.addr)).collect(),
             named,
             is_etcd: true,
@@ -177,7 +177,8 @@ fn server_directory(name: Option<NodeId>) -> String {
 }
 
 async fn status(file: &Path, hash: HashCheck, format: Format, output: &Output) -> Result<(), Failure> {
-    let (source, bar) = (Source::open(file).await?, Bar::new(output));
+    let source = Source::open(file).await?;
+    let bar = Bar::new(output);
     let mut progress = bar.reporter();
     let read = move || Ok(source.status(hash, &mut progress));
     let [hash, revision, keys, size] = threads::blocking("status", read).await.or_fail(Kind::Local)??;

@@ -25,7 +25,8 @@ fn assert_cluster_starts(sample: &str) {
         }
     }
 
-    let (cluster, port) = (Cluster(tempfile::tempdir().unwrap()), reserve_port().to_string());
+    let cluster = Cluster(tempfile::tempdir().unwrap());
+    let port = reserve_port().to_string();
     let dir = cluster.0.path();
     unpack(sample, dir);
     edit(&dir.join("cluster/cluster"), "21971", &port);

@@ -1,10 +1,10 @@
 //! The conversion of `sync-peer`'s backups from format 1, and a sample of format 2.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{assert_matches, fs};
 
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -175,7 +175,7 @@ fn conversion_survives_a_kill_before_each_write() {
             if result.code == Some(0) {
                 break;
             }
-            assert!(matches!(result.code, None | Some(137)), "{call} {count}: {}", result.stderr);
+            assert_matches!(result.code, None | Some(137), "{call} {count}: {}", result.stderr);
             formats.push(sample.is_converted());
             assert_eq!(sample.restore_each(&starts[..1]), before[..1], "{call} {count}");
 

@@ -13,7 +13,8 @@ fn udp_listen_appends_to_its_files() {
 }
 
 fn assert_capture_grows(sample: &str) {
-    let (dir, files) = (tempfile::tempdir().unwrap(), ["packets.jsonl", "packets.pcap"]);
+    let dir = tempfile::tempdir().unwrap();
+    let files = ["packets.jsonl", "packets.pcap"];
     copy(sample, &files, dir.path());
     let options =
         ["--listen", "127.0.0.1:0", "--json", "--count", "1", "--append", "--out", files[0], "--pcap", files[1]];

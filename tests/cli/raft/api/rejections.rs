@@ -1,5 +1,7 @@
 //! Tests of invalid requests, size limits and their error messages.
 
+use std::assert_matches;
+
 use serde_json::{Value, json};
 
 use super::{MIB, alone, post, send_request};
@@ -80,7 +82,8 @@ fn invalid_body_gets_400_with_reason() {
 #[test]
 fn key_of_invalid_length_gets_400() {
     let (node, _dir) = alone();
-    let (longest, too_long) = ("k".repeat(1024), "k".repeat(1025));
+    let longest = "k".repeat(1024);
+    let too_long = "k".repeat(1025);
     node.set(&longest, "v");
     assert_eq!(node.value(&longest).as_deref(), Some("v"));
     let answers = [
@@ -178,7 +181,7 @@ fn huge_body_is_rejected_before_it_is_fully_sent() {
     }
     for length in ["18446744073709551615", "18446744073709551616", "-1", "1x", "1, 2"] {
         let status = announce(length).status; // hyper itself rejects the length: 431 if it is too large, 400 if it is not a number
-        assert!(matches!(status, 400 | 431), "{length}: {status}");
+        assert_matches!(status, 400 | 431, "{length}: {status}");
     }
     let mut endless = Http::connect(node.addr).unwrap();
     endless.send("POST /kv HTTP/1.1\r\nhost: localhost\r\ntransfer-encoding: chunked\r\n\r\n").unwrap();

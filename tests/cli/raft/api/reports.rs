@@ -68,7 +68,8 @@ fn node_without_leader_is_live_but_not_ready() {
 fn status_endpoint_warns_about_rejected_member() {
     let dir = data_dir();
     let mut cluster = Cluster::of_three();
-    let (leader, victim) = (cluster.leader(), (cluster.leader() + 1) % 3);
+    let leader = cluster.leader();
+    let victim = (cluster.leader() + 1) % 3;
     let warnings = |cluster: &Cluster, number: usize| cluster.node(number).get("/status").json()["warnings"].clone();
     eventually("no warnings", || match warnings(&cluster, leader) {
         none if none == json!([]) => Ok(()),

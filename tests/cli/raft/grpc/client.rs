@@ -49,9 +49,11 @@ impl Proto {
             let digits = rest.split_off(..=rest.iter().position(|byte| *byte < 0x80).unwrap()).unwrap();
             digits.iter().rev().fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f))
         };
-        let (mut rest, mut values) = (&self.0[..], Vec::new());
+        let mut rest = &self.0[..];
+        let mut values = Vec::new();
         while !rest.is_empty() {
-            let (tag, number) = (varint(&mut rest), varint(&mut rest));
+            let tag = varint(&mut rest);
+            let number = varint(&mut rest);
             let content = rest.split_off(..if tag & 7 == 2 { number as usize } else { 0 }).unwrap();
             values.extend((tag >> 3 == field).then_some((number, content)));
         }

@@ -8,7 +8,8 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -48,7 +49,9 @@ struct Progress {
 }
 
 async fn random_call(grpc: &Grpc, rng: &mut ChaCha8Rng, last: Option<&Call>) -> Result<Call> {
-    let (mut key, value, began) = (format!("k/{}", rng.next_u32() % 4), rng.next_u64().to_string(), Instant::now());
+    let mut key = format!("k/{}", rng.next_u32() % 4);
+    let value = rng.next_u64().to_string();
+    let began = Instant::now();
     let put = |key: &str| proto(1, key).with(2, &value).with_number(4, 1);
     let (response, found, written) = match (rng.next_u32() % 10, last) {
         (0..4, _) => {
@@ -80,7 +83,9 @@ async fn random_call(grpc: &Grpc, rng: &mut ChaCha8Rng, last: Option<&Call>) -> 
 
 /// Stays with one node, so that a deposed leader keeps receiving requests.
 async fn client(addr: SocketAddr, seed: u64, progress: Arc<Progress>) -> Vec<Call> {
-    let (mut rng, mut calls, mut retries) = (ChaCha8Rng::seed_from_u64(seed), Vec::new(), interval(RETRY));
+    let mut rng = ChaCha8Rng::seed_from_u64(seed);
+    let mut calls = Vec::new();
+    let mut retries = interval(RETRY);
     while !progress.stops.load(Relaxed) {
         retries.reset();
         retries.tick().await;
@@ -101,7 +106,8 @@ fn watch_from(revision: u64) -> Proto {
 
 /// Resumes at the next node whenever its stream ends.
 async fn watcher(addrs: Vec<SocketAddr>, first: usize) -> Vec<Change> {
-    let (mut changes, mut retries) = (Vec::new(), interval(RETRY));
+    let mut changes = Vec::new();
+    let mut retries = interval(RETRY);
     for addr in addrs.iter().cycle().skip(first) {
         retries.reset();
         retries.tick().await;
@@ -129,7 +135,7 @@ fn cut_off(node: &TestNode) {
 fn cause_faults(cluster: &mut Cluster, progress: &Progress) {
     let more_calls = || {
         let goal = progress.calls.load(Relaxed) + 200;
-        eventually("calls", || (progress.calls.load(Relaxed) >= goal).then_some(()).ok_or("too few"));
+        eventually("calls", || (progress.calls.load(Relaxed) >= goal).ok_or("too few"));
     };
     for round in 0..std::env::var("NETBELT_ROUNDS").map_or(2, |rounds| rounds.parse().unwrap()) {
         let victim = |cluster: &Cluster| (cluster.leader() + round % 2) % 3;
@@ -155,7 +161,8 @@ fn check(mut calls: Vec<Call>, changes: &[Change]) {
     assert!(changes.iter().all(|(_, value)| value.is_empty() || values.insert(value)), "a write was applied twice");
     // A write precedes the reads of its revision.
     calls.sort_by_key(|call| (call.revision, call.written.is_none(), call.began));
-    let (mut latest, mut revisions) = (&calls[0], BTreeSet::new());
+    let mut latest = &calls[0];
+    let mut revisions = BTreeSet::new();
     for call in &calls {
         assert!(latest.began <= call.ended, "{call:?} ended before {latest:?} began");
         latest = std::cmp::max_by_key(latest, call, |call| call.began);
@@ -172,8 +179,11 @@ fn check(mut calls: Vec<Call>, changes: &[Change]) {
 #[ignore = "slow"]
 async fn history_is_linearizable_and_watches_have_no_gap() {
     let mut cluster = Cluster::of_three_not_started().with_timeout("1s..2s");
-    (0..3).for_each(|number| cluster.restart_with(number, &["--cut"]));
-    let (addrs, progress) = (cluster.addrs(), Arc::new(Progress::default()));
+    for number in 0..3 {
+        cluster.restart_with(number, &["--cut"]);
+    }
+    let addrs = cluster.addrs();
+    let progress = Arc::new(Progress::default());
     let start = |number| tokio::spawn(client(addrs[number % 3], number as u64, Arc::clone(&progress)));
     let clients: Vec<_> = (0..CLIENTS).map(start).collect();
     let watchers = [0, 1, 2].map(|first| tokio::spawn(watcher(addrs.clone(), first)));
@@ -182,7 +192,9 @@ async fn history_is_linearizable_and_watches_have_no_gap() {
         progress.stops.store(true, Relaxed);
         cluster
     });
-    let (cluster, mut calls, mut seen) = (cluster.await.unwrap(), Vec::new(), Vec::new());
+    let cluster = cluster.await.unwrap();
+    let mut calls = Vec::new();
+    let mut seen = Vec::new();
     for client in clients {
         calls.extend(client.await.unwrap());
     }
@@ -198,9 +210,12 @@ async fn history_is_linearizable_and_watches_have_no_gap() {
 #[tokio::test]
 async fn watch_ends_with_code_14_without_a_leader_and_at_a_stop() {
     let mut cluster = Cluster::of_three_not_started();
-    (0..3).for_each(|number| cluster.restart_with(number, &["--cut"]));
+    for number in 0..3 {
+        cluster.restart_with(number, &["--cut"]);
+    }
     let leader = cluster.leader();
-    let (follower, mut streams) = ((leader + 1) % 3, Vec::new());
+    let follower = (leader + 1) % 3;
+    let mut streams = Vec::new();
     for number in [follower, leader] {
         let grpc = Grpc::connect(cluster.addr(number)).await.unwrap();
         let mut stream = grpc.open("Watch/Watch", &watch_from(0)).await.unwrap();

@@ -1,5 +1,6 @@
 //! Clients that send too much to a node with 128 MiB of memory.
 
+use std::assert_matches;
 use std::io::Write;
 use std::net::TcpStream;
 use std::time::Duration;
@@ -31,7 +32,9 @@ fn begin(stream: u32, method: &str, body: &[u8]) -> Vec<u8> {
     let start = [0x83, 0x86, 4, path.len() as u8];
     let headers = [&start, path.as_bytes(), b"\x01\x09localhost\x0f\x10\x10application/grpc"].concat();
     let mut frames = frame(HEADERS, END_HEADERS, stream, &headers);
-    body.chunks(16_384).for_each(|chunk| frames.extend_from_slice(&frame(DATA, 0, stream, chunk)));
+    for chunk in body.chunks(16_384) {
+        frames.extend_from_slice(&frame(DATA, 0, stream, chunk));
+    }
     frames
 }
 
@@ -57,16 +60,18 @@ pub(super) fn small_node(dir: &tempfile::TempDir) -> Option<TestNode> {
 async fn flood(node: &TestNode, what: &str, frames: &[u8], probe: (&str, &Proto)) {
     let bytes = [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(SETTINGS, 0, 0, &[]), frames].concat();
     let senders = [(); CONNECTIONS].map(|()| {
-        let (mut socket, bytes) = (TcpStream::connect(node.addr).unwrap(), bytes.clone());
+        let mut socket = TcpStream::connect(node.addr).unwrap();
+        let bytes = bytes.clone();
         socket2::SockRef::from(&socket).set_send_buffer_size(64 << 10).unwrap();
         socket.set_write_timeout(Some(Duration::from_secs(1))).unwrap();
         // The node may stop reading, or close the connection.
         std::thread::spawn(move || (socket.write_all(&bytes), socket))
     });
-    let (other, mut after_the_end) = (Grpc::connect(node.addr).await.unwrap(), 0);
+    let other = Grpc::connect(node.addr).await.unwrap();
+    let mut after_the_end = 0;
     while after_the_end < 20 {
         let answer = timeout(WAIT_TIMEOUT, other.call(probe.0, probe.1)).await;
-        assert!(matches!(answer, Ok(Ok(_))), "{what}: {answer:?}\n{}", node.process.err.text());
+        assert_matches!(answer, Ok(Ok(_)), "{what}: {answer:?}\n{}", node.process.err.text());
         after_the_end += usize::from(senders.iter().all(std::thread::JoinHandle::is_finished));
     }
     eprintln!("{what}: the peak is {} MiB", node.peak_memory() >> 20);
@@ -78,7 +83,8 @@ async fn floods_leave_the_node_serving_within_its_memory() {
     let dir = data_dir();
     let Some(node) = small_node(&dir) else { return };
     node.set("large", &"x".repeat(1_000_000));
-    let (put, watch) = (proto(1, "k").with(2, "v"), proto(1, proto(1, "idle")).framed());
+    let put = proto(1, "k").with(2, "v");
+    let watch = proto(1, proto(1, "idle")).framed();
     let unfinished = &proto(1, vec![0; 1 << 20]).framed()[..60_000];
     let endless_headers = [frame(HEADERS, 0, 1, &[0x83]), frame(CONTINUATION, 0, 1, &[0x90; 1000]).repeat(2000)];
     for (what, frames) in [
@@ -102,15 +108,16 @@ async fn floods_leave_the_node_serving_within_its_memory() {
 async fn requests_that_wait_for_a_leader_stay_within_the_memory() {
     let mut cluster = Cluster::of_three();
     cluster.node(0).set("k", "v");
-    (0..3).for_each(|number| cluster.kill(number));
+    for number in 0..3 {
+        cluster.kill(number);
+    }
     let Some(node) = with_128_mib(&cluster.command(0)).map(TestNode::start) else { return };
     let repeated = |count, operation: &Proto| (0..count).fold(Proto::default(), |txn, _| txn.with(2, operation));
     let txn = repeated(9, &proto(4, repeated(65, &proto(1, proto(1, "k")))));
     let probe = ("Cluster/MemberList", &Proto::default());
     flood(&node, "transactions", &streams(300, |id| call(id, "KV/Txn", &txn)), probe).await;
     let put = proto(1, "k").with(2, vec![0; 60_000]);
-    let cancel_earlier =
-        |id: u32| [call(id, "KV/Put", &put), id.checked_sub(4).map(reset).unwrap_or_default()].concat();
+    let cancel_earlier = |id: u32| [call(id, "KV/Put", &put), id.checked_sub(4).map_or_default(reset)].concat();
     flood(&node, "cancelled writes", &streams(600, cancel_earlier), probe).await;
 }
 

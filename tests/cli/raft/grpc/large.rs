@@ -64,7 +64,8 @@ async fn range_of_several_batches_honours_all_options() {
     }
 
     // Without chunks, the end of the connection ends the body.
-    let (mut gateway, body) = (Http::connect(node.addr).unwrap(), r#"{"key":"aw==","range_end":"bA=="}"#);
+    let mut gateway = Http::connect(node.addr).unwrap();
+    let body = r#"{"key":"aw==","range_end":"bA=="}"#;
     gateway.send(format!("POST /v3/kv/range HTTP/1.0\r\ncontent-length: {}\r\n\r\n{body}", body.len())).unwrap();
     while !gateway.line().unwrap().is_empty() {}
     let listed: Value = serde_json::from_slice(&gateway.until_closed().unwrap()).unwrap();

@@ -29,8 +29,7 @@ async fn cancelled_waiter_leaves_the_queue() {
     let (node, grpc) = with_holder(&dir).await;
     let has_status = |status| {
         let addr = node.addr;
-        let look =
-            move || (crate::common::http::get(addr, "/kv/a/1").unwrap().status == status).then_some(()).ok_or(status);
+        let look = move || (crate::common::http::get(addr, "/kv/a/1").unwrap().status == status).ok_or(status);
         tokio::task::spawn_blocking(move || eventually("the waiter's key", look))
     };
     let request = proto(1, "a").with_number(2, 1);
@@ -46,7 +45,8 @@ async fn cancelled_waiter_leaves_the_queue() {
 #[ignore = "slow"]
 async fn observers_leave_room_for_contenders() {
     let dir = data_dir();
-    let ((node, grpc), mut observers) = (with_holder(&dir).await, Vec::new());
+    let (node, grpc) = with_holder(&dir).await;
+    let mut observers = Vec::new();
     for _ in 0..1000 {
         let mut observer = grpc.open("v3electionpb.Election/Observe", &proto(1, "a")).await.unwrap();
         assert_eq!(observer.next().await.unwrap().unwrap().get(2).text(1), "a/3");
@@ -58,7 +58,8 @@ async fn observers_leave_room_for_contenders() {
 #[tokio::test]
 async fn import_keeps_the_order_of_the_queue() {
     let dirs = [(); 2].map(|()| data_dir());
-    let ((source, _), target) = (with_holder(&dirs[0]).await, TestNode::alone(dirs[1].path()));
+    let (source, _) = with_holder(&dirs[0]).await;
+    let target = TestNode::alone(dirs[1].path());
     assert_eq!([2, 1].map(|lease| take(&source, lease)), [423, 423]);
     let mut import = raft_ctl();
     import.env("XDG_STATE_HOME", dirs[1].path());

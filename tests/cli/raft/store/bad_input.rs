@@ -20,9 +20,11 @@ fn after_writes(op: &Value) -> Value {
 
 #[track_caller]
 fn rejects(node: &TestNode, request: &str, body: &Value, status: u16, code: Option<&str>) -> Value {
-    let ((method, path), before) = (request.split_once(' ').unwrap(), state(node));
+    let (method, path) = request.split_once(' ').unwrap();
+    let before = state(node);
     let response = node.request(method, path, &if body.is_null() { String::new() } else { body.to_string() });
-    let (error, shown) = (response.json(), format!("{:.200}", body.to_string()));
+    let error = response.json();
+    let shown = format!("{:.200}", body.to_string());
     assert!(
         response.status == status && code.is_none_or(|code| error["code"] == code),
         "{request} {shown}: {response:?}"

@@ -49,7 +49,8 @@ fn lease_is_granted_shown_and_revoked() {
 #[ignore = "slow"]
 fn keep_alive_outlasts_ttl_and_leader_and_ends_with_lease() {
     let mut cluster = Cluster::of_three();
-    let (leader, ttl) = (cluster.leader(), Duration::from_secs(10));
+    let leader = cluster.leader();
+    let ttl = Duration::from_secs(10);
     let order = [0, 1, 2].map(|step| (leader + step) % 3);
     let id = post(cluster.node(leader), "/leases", &json!({ "ttl": "10s" }))["lease"].as_str().unwrap().to_owned();
     let granted = Instant::now();
@@ -68,7 +69,7 @@ fn keep_alive_outlasts_ttl_and_leader_and_ends_with_lease() {
     cluster.kill(leader);
     eventually("renewals beyond the time to live", || {
         assert!(!keeper.has_exited(), "{}", keeper.err.text());
-        (keeper.out.events().len() > 4 && granted.elapsed() > ttl).then_some(()).ok_or("not yet")
+        (keeper.out.events().len() > 4 && granted.elapsed() > ttl).ok_or("not yet")
     });
     cluster.node(order[1]).request("DELETE", &format!("/leases/{id}"), "").expect(200);
     assert_eq!(keeper.wait_for_exit().code(), Some(1));
@@ -130,7 +131,8 @@ fn transaction_comes_from_argument_file_or_stdin() {
 
 #[test]
 fn binary_data_passes_all_commands_and_a_backup() {
-    let (source, target) = (Alone::start(&[]), Alone::start(&[]));
+    let source = Alone::start(&[]);
+    let target = Alone::start(&[]);
     let command = |alone: &Alone, line: &[u8]| {
         alone.command(&line.split(|byte| *byte == b' ').map(OsStr::from_bytes).collect::<Vec<_>>())
     };

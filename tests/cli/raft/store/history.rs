@@ -15,7 +15,8 @@ fn pages_from_different_nodes_show_one_version_despite_writes() {
     let cluster = Cluster::of_three();
     post(cluster.node(0), "/txn", &put_all(&["a", "c", "e", "g"], "old"));
     let whole = cluster.node(0).get("/kv").expect(200).json();
-    let (mut items, mut query) = (Vec::new(), String::new());
+    let mut items = Vec::new();
+    let mut query = String::new();
     for round in 0.. {
         let page = cluster.node(round % 3).get(&format!("/kv?limit=1{query}")).expect(200).json();
         items.extend(page["items"].as_array().unwrap().clone());
@@ -48,8 +49,12 @@ fn watch_resumes_after_restart_of_all_nodes_from_log_or_snapshot() {
     for number in [0, 1] {
         cluster.node(number).request("POST", "/snapshot", "").expect(200);
     }
-    (0..3).for_each(|number| cluster.kill(number));
-    (0..3).for_each(|number| cluster.restart(number));
+    for number in 0..3 {
+        cluster.kill(number);
+    }
+    for number in 0..3 {
+        cluster.restart(number);
+    }
     cluster.leader();
     cluster.node(0).set("c", "3");
     let previous = |version: u64| json!({ "value": version.to_string(), "version": version });
@@ -88,11 +93,15 @@ fn delete_beyond_the_history_limit_ends_no_watch() {
 #[test]
 fn only_watch_of_unchanged_keys_resumes_below_the_history() {
     let mut cluster = Cluster::of_three_not_started();
-    (0..3).for_each(|number| cluster.restart_with(number, &["--max-history", "64KiB"]));
+    for number in 0..3 {
+        cluster.restart_with(number, &["--max-history", "64KiB"]);
+    }
     let node = cluster.node(cluster.leader());
     post(node, "/txn", &put_all(&["deleted", "quiet", "written"], "v"));
     node.request("DELETE", "/kv/deleted", "").expect(200);
-    (0..2).for_each(|_| node.set("written", &"v".repeat(64 << 10)));
+    for _ in 0..2 {
+        node.set("written", &"v".repeat(64 << 10));
+    }
     node.set("quiet", "new");
     cluster.converged();
     cluster.node(0).request("POST", "/snapshot", "").expect(200);

@@ -13,7 +13,8 @@ use crate::common::cluster::Cluster;
 fn expiry_reaches_watcher_at_follower_and_is_never_early() {
     let cluster = Cluster::of_three();
     let follower = cluster.node((cluster.leader() + 1) % 3);
-    let (mut events, sent) = (Events::open(follower, "previous=true"), Instant::now());
+    let mut events = Events::open(follower, "previous=true");
+    let sent = Instant::now();
     let lease = post(follower, "/kv", &json!({ "key": "k", "value": "v", "ttl": "1s" }))["lease"].clone();
     assert_eq!(
         events.next(),
@@ -52,7 +53,9 @@ fn revoke_deletes_only_keys_that_still_have_the_lease() {
 fn retried_grant_creates_one_lease_and_list_has_pages() {
     let Alone { node, .. } = &Alone::start(&[]);
     let grant = |key| post_once(node, "/leases", key, &json!({ "ttl": "1h" })).expect(200).json()["lease"].clone();
-    let (first, again, second) = (grant("c:1"), grant("c:1"), grant("c:2"));
+    let first = grant("c:1");
+    let again = grant("c:1");
+    let second = grant("c:2");
     assert!(first == again && first != second, "{first} {again} {second}");
     let page = node.get("/leases?limit=1").expect(200).json();
     let rest = node.get(&format!("/leases?after={}", page["next"].as_str().unwrap())).expect(200).json();

@@ -57,7 +57,9 @@ impl Site {
 fn change_of_only_attributes_is_a_change() {
     let Some(site) = Site::with_attribute("user.note") else { return };
     site.shell("mkdir -p docs/d; echo 1 | tee docs/a docs/gone");
-    ["docs", "docs/d", "docs/a", "docs/gone"].iter().for_each(|path| site.set(path, "user.note", b"old"));
+    for path in &["docs", "docs/d", "docs/a", "docs/gone"] {
+        site.set(path, "user.note", b"old");
+    }
     site.back_up("");
     let first = site.runs("b", 0).remove(0);
     site.shell("rm docs/gone");
@@ -104,7 +106,9 @@ fn restored_file_has_its_own_acl_and_no_inherited_one() {
     let Some(site) = Site::with_attribute(ACCESS) else { return };
     site.shell("mkdir -p docs/d out; : >out/other; echo 1 | tee docs/d/plain docs/d/denied docs/plain; chmod 640 docs/plain docs/d/plain");
     site.set("docs/d/denied", ACCESS, &acl(0));
-    ["docs/d", "out"].iter().for_each(|path| site.set(path, DEFAULT, &acl(5)));
+    for path in &["docs/d", "out"] {
+        site.set(path, DEFAULT, &acl(5));
+    }
     site.back_up("");
     site.run("restore out . --with b").expect(0);
     for path in ["plain", "d", "d/plain", "d/denied"] {

@@ -192,7 +192,7 @@ fn old_versions_expire_in_an_unchanged_backup() {
     site.shell("rm a/d/f");
     eventually("the old version to expire", || {
         site.count_sent("--keep 3s");
-        site.shell("find b/.sync/chunks -type f").is_empty().then_some(()).ok_or("it is kept")
+        site.shell("find b/.sync/chunks -type f").is_empty().ok_or("it is kept")
     });
 }
 

@@ -13,7 +13,10 @@ const CLONES: &str =
 #[test]
 #[ignore = "slow"]
 fn working_day_commits_what_was_staged_and_sends_no_ignored_file() {
-    let Some(site) = Site::with_sshd().filter(|_| has(&["git"])) else { return };
+    let Some(site) = Site::with_sshd() else { return };
+    if !has(&["git"]) {
+        return;
+    }
     site.shell(CLONES);
     site.shell("echo laptop-secret >app/.env; echo server-secret >host/app/.env");
     let line = "run app --with web:~/app --gitignore --ignore .git --prefer here";
@@ -114,7 +117,8 @@ fn ignore_options_hold_on_both_sides_without_their_file() {
     for line in
         ["once app --with web:app", "once app --with web:app --send-only", "once host/app --with app --receive-only"]
     {
-        let (site, line) = (Site::new(), format!("{line} --gitignore --ignore *.o"));
+        let site = Site::new();
+        let line = format!("{line} --gitignore --ignore *.o");
         save(&site.path("app"), &[(".gitignore", ".env"), (".env", "ours"), ("a.o", ""), (".git/HEAD", "")]);
         site.run(&line).expect(0);
         site.shell("rm -f app/.syncignore; echo theirs >host/app/.env");

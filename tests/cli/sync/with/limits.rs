@@ -35,7 +35,10 @@ fn stored_age_holds_for_commands_without_the_option() {
     for (days, line, first_run) in
         [(40, BY_HAND, "complete"), (40, "gc b", "complete"), (91, BY_HAND, "complete"), (92, BY_HAND, "expired")]
     {
-        let Some(result) = site.run_later(days, line).filter(|_| can_remove_old_versions()) else { return };
+        let Some(result) = site.run_later(days, line) else { return };
+        if !can_remove_old_versions() {
+            return;
+        }
         assert_eq!((&*result.stderr, &*site.runs("b", 1)[0]), ("", first_run), "{days}: {line}");
     }
     site.run("verify b").expect(0);
@@ -46,7 +49,10 @@ fn one_run_with_a_clock_ahead_removes_nothing_but_gc_does() {
     let site = Site::with_deleted_thesis("");
     site.shell("echo 3 >docs/a");
     for (days, line, first_run) in [(400, BY_HAND, "complete"), (1, BY_HAND, "complete"), (400, "gc b", "expired")] {
-        let Some(result) = site.run_later(days, line).filter(|_| can_remove_old_versions()) else { return };
+        let Some(result) = site.run_later(days, line) else { return };
+        if !can_remove_old_versions() {
+            return;
+        }
         assert_eq!((&*result.stderr, &*site.runs("b", 1)[0]), ("", first_run), "{days}: {line}");
     }
 }
@@ -56,7 +62,10 @@ fn one_run_with_a_clock_ahead_removes_nothing_but_gc_does() {
 fn default_size_applies_only_while_the_disk_is_short_of_space() {
     for line in [BY_HAND, "once b --with docs -q"] {
         let site = Site::new();
-        let Some(_disk) = Mount::tmpfs(&site.path("disk"), "40m").filter(|_| can_remove_old_versions()) else { return };
+        let Some(_disk) = Mount::tmpfs(&site.path("disk"), "40m") else { return };
+        if !can_remove_old_versions() {
+            return;
+        }
         site.shell("mkdir docs disk/b; ln -s disk/b b; echo 0 >docs/a");
         site.run(line).expect(0);
         if line == BY_HAND {
@@ -86,7 +95,10 @@ fn backup_without_stored_limits_warns_for_thirty_days() {
     let site = Site::with_deleted_thesis("");
     site.shell("rm b/.sync/limits.json");
     for (days, warns, first_run) in [(20, false, "complete"), (40, true, "complete"), (51, false, "expired")] {
-        let Some(result) = site.run_later(days, BY_HAND).filter(|_| can_remove_old_versions()) else { return };
+        let Some(result) = site.run_later(days, BY_HAND) else { return };
+        if !can_remove_old_versions() {
+            return;
+        }
         assert_eq!((result.stderr.contains("pass --keep once"), &*site.runs("b", 1)[0]), (warns, first_run), "{days}");
     }
 }
@@ -142,7 +154,10 @@ fn previous_run_may_exceed_the_size_limit_until_the_next() {
 #[ignore = "slow"]
 fn full_disk_fails_the_run_instead_of_removing_the_previous_one() {
     let site = Site::new();
-    let Some(_disk) = Mount::tmpfs(&site.path("b"), "10m").filter(|_| can_remove_old_versions()) else { return };
+    let Some(_disk) = Mount::tmpfs(&site.path("b"), "10m") else { return };
+    if !can_remove_old_versions() {
+        return;
+    }
     site.shell("mkdir docs; head -c 5000000 /dev/urandom >docs/video");
     site.back_up("");
     site.shell("mv docs/video first; head -c 5000000 /dev/urandom >docs/next; echo 1 >docs/note");

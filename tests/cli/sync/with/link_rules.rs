@@ -27,7 +27,7 @@ fn running_mirror_gets_no_ignored_content_while_another_peer_does() {
     site.once("desktop", "docs").expect(0);
     assert_eq!(site.shell("cat desktop/.env; echo next-secret >docs/.env; echo public >docs/a"), "first-secret");
     site.run("wait stick").expect(0);
-    eventually("the copy of the wire", || (site.shell("grep -l public wire || :") == "wire").then_some(()).ok_or(""));
+    eventually("the copy of the wire", || (site.shell("grep -l public wire || :") == "wire").ok_or(""));
     assert_eq!(site.shell("grep -rl secret stick wire || :"), "");
 }
 
@@ -155,7 +155,8 @@ fn ignored_files_leave_later_runs_and_most_need_a_confirmation() {
     let site = Site::new();
     site.shell("mkdir -p docs/d; cd docs; echo 1 | tee db db-wal; for n in $(seq 10); do echo $n >d/$n; done");
     site.back_up("--keep 36500d");
-    let (first, once) = (now(), "once docs --with b --send-only -q --ignore *-wal");
+    let first = now();
+    let once = "once docs --with b --send-only -q --ignore *-wal";
     assert_eq!(site.run(&format!("{once} --dry-run")).expect(0).stdout, "delete   db-wal\n");
     site.run(once).expect(0).expect_stderr(&["ignore 1 file of the backup", "expire after 21"]);
     site.shell("rm -r state");

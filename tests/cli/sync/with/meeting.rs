@@ -17,7 +17,8 @@ fn other_directories_merge_with_a_warning_despite_quiet() {
 }
 
 fn check_dry_runs(seed: u64, option: &str, rounds: usize) {
-    let (site, mut rng) = (Site::new(), ChaCha8Rng::seed_from_u64(seed));
+    let site = Site::new();
+    let mut rng = ChaCha8Rng::seed_from_u64(seed);
     site.shell("mkdir a b; echo 0 | tee a/stays b/stays");
     for round in 0..rounds {
         for step in 0..12 {
@@ -31,7 +32,9 @@ fn check_dry_runs(seed: u64, option: &str, rounds: usize) {
         }
         let files = || ["a", "b"].map(|dir| texts(&tree(&site.path(dir))));
         let all = || ["a", "b", "a/.sync", "b/.sync"].map(|dir| tree(&site.path(dir)));
-        let (line, before, untouched) = (format!("once a --with b {option}"), files(), all());
+        let line = format!("once a --with b {option}");
+        let before = files();
+        let untouched = all();
         let predicted = site.run(&format!("{line} --dry-run")).expect(0).stdout;
         assert_eq!(all(), untouched);
         site.run(&line).expect(0);
@@ -56,13 +59,17 @@ const DIRECTIONS: [&str; 4] = ["", "--receive-only", "--send-only --prefer here"
 
 #[test]
 fn dry_run_lists_what_the_run_changes() {
-    DIRECTIONS.iter().for_each(|option| check_dry_runs(0, option, 2));
+    for option in &DIRECTIONS {
+        check_dry_runs(0, option, 2);
+    }
 }
 
 #[test]
 #[ignore = "slow"]
 fn dry_run_lists_what_many_runs_change() {
-    (1..).zip(DIRECTIONS).for_each(|(seed, option)| check_dry_runs(seed, option, 10));
+    for (seed, option) in (1..).zip(DIRECTIONS) {
+        check_dry_runs(seed, option, 10);
+    }
 }
 
 #[test]

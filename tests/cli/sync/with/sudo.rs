@@ -137,7 +137,10 @@ fn arriving_entries_get_the_group_of_a_setgid_directory() {
         (&*as_member, "b --with docs --receive-only --prefer there"),
         (AS_OWNER, "docs --with b"),
     ] {
-        let Some(site) = site_of_other_user().filter(|_| !netbelt_os::is_portable()) else { return };
+        let Some(site) = site_of_other_user() else { return };
+        if netbelt_os::is_portable() {
+            return;
+        }
         let once = format!("chown -R 65534 docs; umask 022; {user} ./sync-peer once {line}");
         site.shell(&format!("mkdir -m 775 docs/www; {once}; chgrp 4321 b/www; chmod g+s b/www"));
         site.shell("mkdir -m 775 docs/www/new; echo 1 | tee docs/www/small docs/www/new/a; seq 99999 >docs/www/large");

@@ -58,8 +58,12 @@ fn target_may_contain_the_backup_which_stays_as_it_is() {
 fn existing_target_keeps_its_acls_and_gets_none() {
     let Some(site) = Site::with_attribute(ACCESS) else { return };
     site.shell("mkdir docs; mkdir -m 755 plain own same; echo 1 >docs/a");
-    [ACCESS, DEFAULT].iter().for_each(|name| site.set("docs", name, &acl(0)));
-    ["user.note", "user.new"].iter().for_each(|name| site.set("docs", name, b"source"));
+    for name in &[ACCESS, DEFAULT] {
+        site.set("docs", name, &acl(0));
+    }
+    for name in &["user.note", "user.new"] {
+        site.set("docs", name, b"source");
+    }
     site.set("own", ACCESS, &acl(5));
     site.set("own", "user.note", b"own");
     site.set("same", ACCESS, &acl(0));

@@ -76,6 +76,6 @@ fn version_beyond_its_age_starts_no_engine_and_is_left_to_gc() {
     };
     once();
     site.shell("sleep 1.1"); // the age of the version
-    eventually("two runs without engines", || (once() && once()).then_some(()).ok_or("they ran"));
+    eventually("two runs without engines", || (once() && once()).ok_or("they ran"));
     site.shell("grep -r old b/.sync/chunks; host/bin/sync-peer gc b --keep 1s; ! grep -r old b/.sync/chunks");
 }

@@ -1,11 +1,11 @@
 //! Converts the events of the election into the events of `GET /events`.
 
+use netbelt_client::documents::{Name, NodeEvent, RoleEvent};
+use netbelt_protocols::bully::{Event, Id, Reason, RoleName, Rule, Term};
 use tokio::sync::watch;
 
 use super::status::FailedRuns;
 use crate::http::monitoring::feed::Feed;
-use netbelt_client::documents::{Name, NodeEvent, RoleEvent};
-use netbelt_protocols::bully::{Event, Id, Reason, RoleName, Rule, Term};
 
 /// Publishes each change of the warning about the command of node `id`.
 pub(crate) async fn publish_warnings(feed: Feed, id: Id, mut failed_runs: watch::Receiver<FailedRuns>) {

@@ -1,9 +1,10 @@
 //! The protocol between `bully-elect` nodes, and the conversion between their numeric ids and their names.
 
-use crate::peering::roster::RosterProtocol;
-use crate::peering::upgrade::PeerProtocol;
 use netbelt_protocols::bully::Id;
 use netbelt_wire::node_id::NodeId;
+
+use crate::peering::roster::RosterProtocol;
+use crate::peering::upgrade::PeerProtocol;
 
 /// Version of the peer protocol.
 pub const PROTOCOL: u32 = 1;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
+use netbelt_protocols::bully::Bully;
 use serde_json::json as object;
 
 use super::protocol::BullyProtocol;
@@ -22,7 +23,6 @@ use crate::peering::peers::{self, Streams};
 use crate::peering::roster::RosterProtocol;
 use crate::peering::upgrade;
 use crate::reply::{Refusal, Reply, json};
-use netbelt_protocols::bully::Bully;
 
 /// The HTTP API of a `bully-elect` node.
 #[derive(Clone)]
@@ -57,7 +57,8 @@ impl AsyncHandler for Api {
 }
 
 async fn route(node: &BullyApi, document: Document, request: Request<Incoming>) -> Result<Reply, Refusal> {
-    let (method, uri) = (monitor::method_of(&request), request.uri().clone());
+    let method = monitor::method_of(&request);
+    let uri = request.uri().clone();
     match (&method, uri.path()) {
         (&Method::GET, path) if monitor::handles_path(path) => {
             monitor::get(&request, (&node.handle, &node.feed), &node.info, None).await

@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use netbelt_client::documents::{BullyPeer, BullyStatus, CommandState, Health, Name, Promised, Standing};
+use netbelt_protocols::bully::{Bully, Id, RoleName};
+use netbelt_wire::time::Time;
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -13,9 +16,6 @@ use crate::metrics;
 use crate::metrics::{NodeMetrics, gauge};
 use crate::net::writer::DiskMetrics;
 use crate::peering::roster::Roster;
-use netbelt_client::documents::{BullyPeer, BullyStatus, CommandState, Health, Name, Promised, Standing};
-use netbelt_protocols::bully::{Bully, Id, RoleName};
-use netbelt_wire::time::Time;
 
 /// Node state that is kept outside the Bully state machine.
 #[derive(Clone, Debug)]
@@ -59,9 +59,9 @@ impl Monitored<Bully> for NodeInfo {
             BullyPeer {
                 id: Some(Name::Number(id.0)),
                 alive: Some(alive),
-                addr: Some(report.map_or_else(String::new, |report| report.addr.clone())),
+                addr: Some(report.map_or_default(|report| report.addr.clone())),
                 connected: Some(connected),
-                round_trip_ms: machine.patience().round_trip(id).filter(|_| connected).map(fractional_ms),
+                round_trip_ms: if connected { machine.patience().round_trip(id).map(fractional_ms) } else { None },
             }
         };
         let failed_runs = self.failed_runs.borrow().count;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use netbelt_client::documents::CommandState;
 use netbelt_protocols::bully::{self, Id, Term};
 use tokio::sync::watch;
 
 use crate::bully::api::FailedRuns;
-use netbelt_client::documents::CommandState;
 
 pub struct Config {
     pub machine: bully::Config,

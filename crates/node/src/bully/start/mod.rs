@@ -40,7 +40,10 @@ pub fn start(
     }
     let Config { machine: settings, peers, faults: (delay, loss), command, failed_runs, .. } = config;
     let known = memory.as_ref().map(|memory| Arc::clone(&memory.known));
-    let ((writer, disk), links, feed, tasks) = (writer.unzip(), Links::default(), Feed::default(), site.tasks());
+    let (writer, disk) = writer.unzip();
+    let links = Links::default();
+    let feed = Feed::default();
+    let tasks = site.tasks();
     let addrs = peers.iter().map(|(id, addr)| (name_of(*id), addr.clone())).collect();
     let roster =
         site.roster::<BullyProtocol>(shared_settings(&settings, &peers), addrs, known.clone(), links.clone())?;
@@ -64,7 +67,9 @@ pub fn start(
     tasks.spawn(publish_warnings(feed.clone(), settings.id, failed_runs.clone()));
     tasks.spawn(warn_once(handle.clone(), timeout_warning));
 
-    let (addr, names, epoch) = (site.addr.to_string(), site.host_names(), driver.epoch());
+    let addr = site.addr.to_string();
+    let names = site.host_names();
+    let epoch = driver.epoch();
     let info = NodeInfo {
         id: settings.id,
         addr,
@@ -82,7 +87,8 @@ pub fn start(
     tasks.spawn(Arc::clone(&roster).follow(place.clone()));
     tasks.spawn(Arc::clone(&roster).fetch_pings(handle.clone(), (epoch, settings.heartbeat), place.clone()));
     tasks.spawn(warn_if_unreachable(place, peers.into_values().collect(), site.names));
-    let (machine, failing) = (handle.clone(), tasks.clone());
+    let machine = handle.clone();
+    let failing = tasks.clone();
     tasks.spawn(async move {
         let start_up = async {
             wait_until_admitted(&roster, settings.timeout.min(CONNECT_TIMEOUT)).await?;

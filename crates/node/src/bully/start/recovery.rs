@@ -1,9 +1,9 @@
 //! Restores a node from its data directory, and changes the list of nodes in it.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use netbelt_os::lock::Mutex;
 use netbelt_protocols::bully::{Bully, Id, Promise, Term, keeps_majority};
 
 use super::config::Config;
@@ -48,7 +48,8 @@ pub(super) fn recover(site: &Site, config: &Config) -> Result<Recovered, Error> 
     let peers = config.peers.iter().map(|(id, addr)| (id.to_string(), addr.clone()));
     let members: BTreeMap<_, _> = peers.chain([(site.id.to_string(), site.addr.to_string())]).collect();
     let mut dir = site.open_data_dir(PROTOCOL, &members)?;
-    let (mut log, mut promise) = (open_log(&dir.log())?, None);
+    let mut log = open_log(&dir.log())?;
+    let mut promise = None;
     replay(&dir.log(), log.by_ref(), |latest: Promise| {
         promise = Some(latest); // the latest record has the highest term
         Ok(())
@@ -65,7 +66,9 @@ pub(super) fn recover(site: &Site, config: &Config) -> Result<Recovered, Error> 
     let changed_list = (is_changed && has_begun && promise.is_some()).then(|| members.clone());
     let names = config.peers.keys().map(Id::to_string).collect();
     if changed_list.is_some() {
-        dir.first_members().keys().try_for_each(|name| known.assume_voter(name))?;
+        for name in dir.first_members().keys() {
+            known.assume_voter(name)?;
+        }
         // Without an election since the last change, the nodes that it has added may not know the term.
         check_change(&dir, &members, newest, |_| newest.0 > known.doubted_term())?;
         known = known.waiting_for_changed_list(names);
@@ -88,7 +91,8 @@ pub(super) fn recover(site: &Site, config: &Config) -> Result<Recovered, Error> 
     }
     let dir = Arc::new(Mutex::new(dir));
     let writer = start_writer(log, Some(&known), RECORDS, Arc::clone(&dir))?;
-    let (peers, term) = (config.machine.peers.clone(), newest.max(config.first_term));
+    let peers = config.machine.peers.clone();
+    let term = newest.max(config.first_term);
     let memory = Memory { known: Arc::new(known), dir, peers, changed_list, term };
     Ok(Recovered { machine: machine(promise)?, writer: Some(writer), memory: Some(memory) })
 }

@@ -8,6 +8,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use netbelt_base::address::resolve;
+use netbelt_base::helpers::counted;
+use netbelt_base::line_reader::Line;
+use netbelt_base::text;
+use netbelt_protocols::dht::record::{self, Value};
+use netbelt_protocols::kademlia::{Id, Item, LIFETIME, Search, Store};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::dht::client::{Client, Config};
@@ -15,12 +21,6 @@ use crate::dht::error::Error;
 use crate::dht::get::large_value;
 use crate::dht::handle::{NodeHandle, Notice, Observer, run_all};
 use crate::dht::put::COPIES;
-use netbelt_base::address::resolve;
-use netbelt_base::helpers::counted;
-use netbelt_base::line_reader::Line;
-use netbelt_base::text;
-use netbelt_protocols::dht::record::{self, Value};
-use netbelt_protocols::kademlia::{Id, Item, LIFETIME, Search, Store};
 
 /// An item has at most 1,000 bytes, so a longer line is invalid.
 const MAX_LINE_BYTES: usize = 64 << 10;
@@ -188,17 +188,21 @@ async fn update(value: &mut Value, node: &NodeHandle, observer: &Observer) -> Ve
         let search = Search::Item { target: value.head.target(), salt: signed.salt.clone(), first: false };
         let found = node.search(search, false).await.ok().and_then(|found| found.item);
         if let Some(newer) = found.filter(|item| item.seq() > value.head.seq()) {
-            let (target, seq) = (newer.target(), newer.seq().unwrap_or_default());
+            let target = newer.target();
+            let seq = newer.seq().unwrap_or_default();
             tracing::info!("the network has a newer version of {target} (seq {seq}): this node keeps that version");
             *value = Value::new(newer.clone(), &Default::default());
             new.push(newer);
         }
     }
-    if let Some(index) = record::index(&value.head).filter(|_| !value.is_complete) {
+    if let Some(index) = record::index(&value.head)
+        && !value.is_complete
+    {
         match large_value(node, &index, |_, _| {}).await {
             Ok((_, parts)) => {
                 new.splice(..0, parts.iter().filter(|part| !value.parts.contains(part)).cloned());
-                (value.parts, value.is_complete) = (parts, true);
+                value.parts = parts;
+                value.is_complete = true;
             }
             Err(error) => observer(Notice::KeptIncomplete(value.head.target(), error)),
         }

@@ -6,21 +6,21 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
-use tokio_util::sync::CancellationToken;
-
-use super::bootstrap::{check_loopback, families, follow_names, has_ipv6_route, stay_joined};
-use super::error::Error;
-use super::handle::{NodeHandle, Notice, Observer, entropy};
-use crate::net::driver::Handle;
-use crate::net::udp::{Udp, UdpMetrics};
 use keep::Keeper;
 use netbelt_base::address::resolve;
 use netbelt_base::bind::BindError;
 use netbelt_base::interfaces::own_addresses;
 use netbelt_protocols::kademlia::{Config, Family, Id, Kademlia, LIFETIME};
 use state::{State, StateFile};
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
 use values::{MAX_LIFETIME, ValuesFile};
+
+use super::bootstrap::{check_loopback, families, follow_names, has_ipv6_route, stay_joined};
+use super::error::Error;
+use super::handle::{NodeHandle, Notice, Observer, entropy};
+use crate::net::driver::Handle;
+use crate::net::udp::{Udp, UdpMetrics};
 
 pub(super) mod keep;
 mod state;
@@ -112,15 +112,19 @@ impl Node {
         // Write the state file only if the state has changed. A failed write aborts the start-up, and a node must be able to restart on a
         // full disk.
         let state = State::of(&machine).or_contacts_of(&saved);
-        if let Some(file) = file.as_mut().filter(|_| state != saved) {
+        if state != saved
+            && let Some(file) = file.as_mut()
+        {
             file.write(&state)?;
         }
         let values =
             path.as_deref().map(|path| ValuesFile::open(path, &mut machine, given.and(Some(lifetime)))).transpose()?;
 
         let (node, mut tasks) = NodeHandle::start(machine, udp.clone(), false, observer.clone()).await?;
-        let (handle, metrics) = (node.handle.clone(), udp.metrics().clone());
-        let (stop, mut stopping) = (CancellationToken::new(), JoinSet::new());
+        let handle = node.handle.clone();
+        let metrics = udp.metrics().clone();
+        let stop = CancellationToken::new();
+        let mut stopping = JoinSet::new();
         if let Some((values, file)) = values.zip(file) {
             let values = values.keep(handle.clone(), stop.clone());
             let state = file.keep(state, handle.clone(), stop.clone(), observer.clone());
@@ -129,7 +133,8 @@ impl Node {
                 Ok(())
             });
         }
-        let (receiver, stopped) = (handle.clone(), stop.clone());
+        let receiver = handle.clone();
+        let stopped = stop.clone();
         stopping.spawn(async move {
             let received = stopped.run_until_cancelled(udp.receive(&receiver)).await;
             stopped.cancel();
@@ -139,7 +144,7 @@ impl Node {
             tasks.spawn(check_loopback(bootstrap.clone(), own.clone(), observer.clone()));
         }
         let is_own = move |other: SocketAddr| {
-            let is_here = other.ip() == addr.ip() || addr.ip().is_unspecified() && own.contains(&other.ip());
+            let is_here = other.ip() == addr.ip() || (addr.ip().is_unspecified() && own.contains(&other.ip()));
             other.port() == addr.port() && is_here
         };
         tasks.spawn(follow_names(node.clone(), bootstrap.clone(), is_own.clone()));

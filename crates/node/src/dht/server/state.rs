@@ -7,16 +7,16 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use netbelt_base::atomic_file::AtomicFile;
+use netbelt_base::backoff::Backoff;
+use netbelt_base::file_lock::LockedFile;
+use netbelt_protocols::kademlia::{Endpoint, Family, Id, Kademlia};
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
 use crate::dht::error::Error;
 use crate::dht::handle::{Notice, Observer};
 use crate::net::driver::Handle;
-use netbelt_base::atomic_file::AtomicFile;
-use netbelt_base::backoff::Backoff;
-use netbelt_base::file_lock::LockedFile;
-use netbelt_protocols::kademlia::{Endpoint, Family, Id, Kademlia};
 
 /// Longest interval between writes of the state file. After a crash, most contacts that were saved this recently are still online.
 const STATE_SAVE_INTERVAL: Duration = Duration::from_secs(180);
@@ -124,7 +124,8 @@ impl StateFile {
         stop: CancellationToken,
         observer: Observer,
     ) {
-        let (mut backoff, mut has_failed) = (Backoff::new(SHORT_PAUSE..=STATE_SAVE_INTERVAL), false);
+        let mut backoff = Backoff::new(SHORT_PAUSE..=STATE_SAVE_INTERVAL);
+        let mut has_failed = false;
         let mut written = initial.clone();
         loop {
             let is_over = tokio::time::timeout(backoff.next_pause(), stop.cancelled()).await.is_ok();

@@ -7,7 +7,6 @@
 //! If more than `ttl` remains at a start, the clock was ahead at the write, or is behind now. The item then gets its `ttl` once more, and a
 //! new line by the current clock, so that a restart does not renew it again. The old line stays, in case it was the right one.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -17,6 +16,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
+use netbelt_base::atomic_file::AtomicFile;
+use netbelt_base::helpers::unix_time;
+use netbelt_base::line_reader::{Line, LineReader};
+use netbelt_base::threads;
+use netbelt_os::lock::Mutex;
+use netbelt_protocols::dht::record;
+use netbelt_protocols::kademlia::{Kademlia, LIFETIME, StoredItem};
+use netbelt_wire::time::Time;
 use serde::Deserialize;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -24,13 +31,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::dht::error::Error;
 use crate::net::driver::Handle;
-use netbelt_base::atomic_file::AtomicFile;
-use netbelt_base::helpers::unix_time;
-use netbelt_base::line_reader::{Line, LineReader};
-use netbelt_base::threads;
-use netbelt_protocols::dht::record;
-use netbelt_protocols::kademlia::{Kademlia, LIFETIME, StoredItem};
-use netbelt_wire::time::Time;
 
 const MAX_LINE_BYTES: usize = 4096;
 /// The file is compacted when it has more than `2 * items + SPARE_LINES` lines.
@@ -89,8 +89,14 @@ impl ValuesFile {
         let file = File::options().read(true).write(true).create(true).truncate(false).mode(0o600).open(&path);
         let file = file.map_err(failed)?;
         let mut reader = LineReader::new(BufReader::new(&file).take(u64::MAX), MAX_LINE_BYTES); // `take` counts the bytes
-        let (mut end, mut lines, mut damaged, mut unrestored, now) = (0, 0, 0, 0, unix_time());
-        let (mut longest, mut live, mut from_future) = (Duration::ZERO, BTreeSet::new(), BTreeMap::new());
+        let mut end = 0;
+        let mut lines = 0;
+        let mut damaged = 0;
+        let mut unrestored = 0;
+        let now = unix_time();
+        let mut longest = Duration::ZERO;
+        let mut live = BTreeSet::new();
+        let mut from_future = BTreeMap::new();
         while let Some(line) = reader.next() {
             let saved = match line.map_err(failed)? {
                 Line::Whole(line) => {
@@ -181,7 +187,9 @@ impl ValuesFile {
         if self.writes == node.counts().writes || self.retry_at.is_some_and(|at| Instant::now() < at) {
             return;
         }
-        let (mut text, mut lines, now) = (String::new(), 0, self.now());
+        let mut text = String::new();
+        let mut lines = 0;
+        let now = self.now();
         for stored in node.items_since(self.writes) {
             text += &line(stored, now);
             lines += 1;
@@ -197,7 +205,9 @@ impl ValuesFile {
             tracing::info!("{} has all values again", self.path.display());
         }
         self.bytes += text.len() as u64;
-        (self.lines, self.writes, self.retry_at) = (self.lines + lines, node.counts().writes, None);
+        self.lines += lines;
+        self.writes = node.counts().writes;
+        self.retry_at = None;
     }
 
     fn now(&self) -> Moment {
@@ -230,10 +240,14 @@ impl Shared {
                 is_due.then(|| (node.items_since(0).cloned().collect::<Vec<_>>(), node.counts().writes))
             });
             let Ok((items, writes)) = snapshot.await else { return };
-            let (lines, now, file) = (items.len(), self.lock().now(), self.clone());
+            let lines = items.len();
+            let now = self.lock().now();
+            let file = self.clone();
             let replace = move |next: AtomicFile, node: &Kademlia| {
                 let mut old = file.lock();
-                let (path, bytes, new) = (old.path.clone(), next.file().metadata()?.len(), next.file().try_clone()?);
+                let path = old.path.clone();
+                let bytes = next.file().metadata()?.len();
+                let new = next.file().try_clone()?;
                 let mut new = ValuesFile { path, file: new, bytes, lines, writes, epoch: old.epoch, retry_at: None };
                 new.append(node);
                 if new.retry_at.is_some() {
@@ -259,7 +273,9 @@ impl Shared {
 async fn write_in_background(path: PathBuf, items: Vec<StoredItem>, now: Moment) -> io::Result<AtomicFile> {
     let write = move || {
         let mut file = BufWriter::new(AtomicFile::in_own_directory(&path, 0o600)?);
-        items.iter().try_for_each(|stored| file.write_all(line(stored, now).as_bytes()))?;
+        for stored in &items {
+            file.write_all(line(stored, now).as_bytes())?;
+        }
         let file = file.into_inner()?;
         file.file().sync_all().map(|()| file)
     };

@@ -157,7 +157,8 @@ fn recovery_does_not_mistake_record_content_for_frame() {
 fn forged_frame_is_ignored_if_its_salt_is_wrong() {
     for (salt, forged) in [(SALT, true), (SALT + 1, false)] {
         let root = tempfile::tempdir().unwrap();
-        let (dir, model) = (root.path().join("log"), root.path().join("model"));
+        let dir = root.path().join("log");
+        let model = root.path().join("model");
         // Forge a frame by copying it from a second log, and embed it in a record of the log under test. A frame's checksum covers its
         // offset, so the copy must have the same offset in both logs.
         let places = write_log(&model, Options { salt, ..options(1024) }, &sample(2, 1, 48));
@@ -179,7 +180,8 @@ fn forged_frame_is_ignored_if_its_salt_is_wrong() {
 #[test]
 fn log_is_rejected_if_checksum_chain_is_broken() {
     let root = tempfile::tempdir().unwrap();
-    let (ours, theirs) = (root.path().join("ours"), root.path().join("theirs"));
+    let ours = root.path().join("ours");
+    let theirs = root.path().join("theirs");
     let batches = sample(2, 2, 30);
     let places = write_log(&ours, options(1024), &batches);
     let mut other = batches.clone();

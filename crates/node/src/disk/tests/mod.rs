@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{assert_matches, io};
 
 use bytes::{BufMut, Bytes};
 use proptest::prelude::*;
@@ -65,7 +65,9 @@ fn batch_of(record: &[u8]) -> Batch {
 
 fn append(log: &mut Log, records: &[Vec<u8>]) -> BatchPosition {
     let mut batch = Batch::new();
-    records.iter().for_each(|record| batch.push(record));
+    for record in records {
+        batch.push(record);
+    }
     let size = padded(frame::HEADER_BYTES + batch.bytes());
     let LogOffset { segment, offset } = log.append(&mut batch).expect("append").expect("some records");
     BatchPosition { segment, start: offset as usize, end: offset as usize + size }
@@ -89,7 +91,9 @@ fn restore(dir: &Path, files: &Files) {
             fs::remove_file(path).unwrap();
         }
     }
-    files.iter().for_each(|(path, bytes)| fs::write(path, bytes).unwrap());
+    for (path, bytes) in files {
+        fs::write(path, bytes).unwrap();
+    }
 }
 
 fn without(files: &Files, file: &Path) -> Files {
@@ -236,7 +240,7 @@ fn batch_is_rejected_if_one_byte_too_large() {
     let largest = vec![7; log.max_batch_bytes() - Batch::RECORD_OVERHEAD];
     let mut batch = batch_of(&[largest.clone(), vec![7]].concat());
     let error = log.append(&mut batch).unwrap_err();
-    assert!(matches!(error, Error::BatchTooLarge { bytes: 945, max: 944 }), "{error}");
+    assert_matches!(error, Error::BatchTooLarge { bytes: 945, max: 944 }, "{error}");
     assert_eq!(batch.bytes(), 945, "the caller still has the batch, to split it");
     append(&mut log, std::slice::from_ref(&largest));
     let place = append(&mut log, std::slice::from_ref(&largest));
@@ -247,7 +251,8 @@ fn batch_is_rejected_if_one_byte_too_large() {
 
 #[test]
 fn batch_can_be_reused_after_append() {
-    let (mut pushed, mut encoded) = (Batch::new(), Batch::new());
+    let mut pushed = Batch::new();
+    let mut encoded = Batch::new();
     pushed.push(b"abc");
     encoded.push_with(|buffer| buffer.put_slice(b"abc"));
     assert_eq!(pushed.frame, encoded.frame);
@@ -338,7 +343,8 @@ fn missing_segment_is_named_in_error() {
 
 #[test]
 fn log_is_rejected_if_segment_was_replaced_by_another() {
-    let (ours, theirs) = (SmallLog::new(), SmallLog::new());
+    let ours = SmallLog::new();
+    let theirs = SmallLog::new();
     let mut batches = theirs.batches.clone();
     batches[5][0][0] ^= 1;
     fs::remove_dir_all(&theirs.dir).unwrap();
@@ -358,7 +364,7 @@ fn log_is_rejected_if_segment_name_is_invalid() {
         assert!(small.dir.join("notes.txt").exists());
         fs::write(small.dir.join(name), "").unwrap();
         let error = open(&small.dir, small.options).unwrap_err();
-        assert!(matches!(&error, Error::UnknownFile { file } if file.ends_with(name)), "{error}");
+        assert_matches!(&error, Error::UnknownFile { file } if file.ends_with(name), "{error}");
     }
 }
 
@@ -369,11 +375,11 @@ fn log_is_rejected_if_it_has_file_from_newer_version() {
         let small = SmallLog::new();
         fs::write(small.dir.join(name), "").unwrap();
         let error = open(&small.dir, small.options).unwrap_err();
-        assert!(matches!(&error, Error::NewerFile { file } if file.ends_with(name)), "{error}");
+        assert_matches!(&error, Error::NewerFile { file } if file.ends_with(name), "{error}");
     }
     let small = SmallLog::new();
     fs::write(small.dir.join("00000000000000000002-0000000064.first"), "more").unwrap();
-    assert!(matches!(open(&small.dir, small.options), Err(Error::NewerFile { .. })));
+    assert_matches!(open(&small.dir, small.options), Err(Error::NewerFile { .. }));
 }
 
 #[test]
@@ -390,7 +396,7 @@ fn read_only_access_does_not_repair_torn_write() {
         assert_eq!(read(&small.dir), small.batches[..9 - usize::from(torn)].concat());
         assert_eq!(snapshot(&small.dir), before);
     }
-    assert!(matches!(Log::read(&small.dir.join("nowhere")), Err(Error::Io { .. })));
+    assert_matches!(Log::read(&small.dir.join("nowhere")), Err(Error::Io { .. }));
 }
 
 #[test]
@@ -451,7 +457,7 @@ fn invalid_segment_size_is_rejected() {
     let root = tempfile::tempdir().unwrap();
     for size in [0, 248, 1001, (1 << 30) + 8, u64::MAX] {
         let error = open(root.path(), options(size)).unwrap_err();
-        assert!(matches!(error, Error::SegmentBytes { given } if given == size), "{error}");
+        assert_matches!(error, Error::SegmentBytes { given } if given == size, "{error}");
     }
 }
 
@@ -461,10 +467,10 @@ fn log_rejects_appends_after_failed_write() {
     let (mut log, _) = open(&small.dir, small.options).unwrap();
     log.segment.file = File::open(&log.segment.path).unwrap(); // Read-only: the next write fails.
     let mut batch = batch_of(b"lost");
-    assert!(matches!(log.append(&mut batch), Err(Error::Io { doing: "write to", path, .. }) if path == small.file(3)));
+    assert_matches!(log.append(&mut batch), Err(Error::Io { doing: "write to", path, .. }) if path == small.file(3));
     let (mut other, _) = open(&small.dir, small.options).unwrap();
     std::mem::swap(&mut log.segment, &mut other.segment); // Appends must still fail with a writable file.
-    assert!(matches!(log.append(&mut batch), Err(Error::Failed { dir }) if dir == small.dir));
+    assert_matches!(log.append(&mut batch), Err(Error::Failed { dir }) if dir == small.dir);
     assert_eq!(reopened(&small.dir, small.options), (small.batches.concat(), None));
 }
 
@@ -476,8 +482,8 @@ fn append_fails_if_next_segment_cannot_be_created() {
     append(&mut log, &[vec![1; 8]]);
     assert!(log.filling.is_some());
     let mut batch = batch_of(&[2; 200]);
-    assert!(matches!(log.append(&mut batch), Err(Error::Io { doing: "fill", .. })));
-    assert!(matches!(log.append(&mut batch), Err(Error::Failed { .. })));
+    assert_matches!(log.append(&mut batch), Err(Error::Io { doing: "fill", .. }));
+    assert_matches!(log.append(&mut batch), Err(Error::Failed { .. }));
     drop(log);
     fs::remove_dir(small.dir.join("next.tmp")).unwrap();
     assert_eq!(reopened(&small.dir, small.options), ([small.batches.concat(), vec![vec![1; 8]]].concat(), None));
@@ -487,14 +493,14 @@ fn append_fails_if_next_segment_cannot_be_created() {
 #[cfg_attr(target_os = "macos", ignore = "needs /dev/full")]
 fn full_disk_is_reported_as_out_of_space() {
     let error = |code| Error::io("fill", Path::new("a"))(io::Error::from_raw_os_error(code));
-    assert!(matches!(error(28), Error::NoSpace { .. }));
-    assert!(matches!(error(122), Error::NoSpace { .. }));
-    assert!(matches!(error(5), Error::Io { .. }));
+    assert_matches!(error(28), Error::NoSpace { .. });
+    assert_matches!(error(122), Error::NoSpace { .. });
+    assert_matches!(error(5), Error::Io { .. });
     let (_root, mut log) = new_log(1024);
     log.segment.file = File::options().write(true).open("/dev/full").unwrap();
     let mut batch = batch_of(b"x");
-    assert!(matches!(log.append(&mut batch), Err(Error::NoSpace { .. })));
-    assert!(matches!(log.append(&mut batch), Err(Error::Failed { .. })));
+    assert_matches!(log.append(&mut batch), Err(Error::NoSpace { .. }));
+    assert_matches!(log.append(&mut batch), Err(Error::Failed { .. }));
 }
 
 #[test]
@@ -519,7 +525,8 @@ fn log_is_rejected_if_record_length_is_wrong() {
 #[test]
 fn small_frames_write_zeros_ahead_in_a_segment_without_them() {
     let root = tempfile::tempdir().unwrap();
-    let (dir, options) = (root.path().join("log"), options(1 << 20));
+    let dir = root.path().join("log");
+    let options = options(1 << 20);
     let (mut log, _) = open(&dir, options).expect("open");
     let mut expected = Records::new();
     let mut add = |log: &mut Log, bytes: usize| {
@@ -545,7 +552,8 @@ fn small_frames_write_zeros_ahead_in_a_segment_without_them() {
 #[test]
 fn direct_io_preserves_earlier_records_in_same_block() {
     let root = tempfile::tempdir().unwrap();
-    let (dir, options) = (root.path().join("log"), options(16 << 10));
+    let dir = root.path().join("log");
+    let options = options(16 << 10);
     let mut expected = Records::new();
     for round in 0..12 {
         let (mut log, recovered) = open(&dir, options).expect("open");
@@ -566,10 +574,12 @@ fn direct_io_preserves_earlier_records_in_same_block() {
 #[test]
 fn log_loses_only_last_batch_if_direct_io_is_interrupted() {
     let root = tempfile::tempdir().unwrap();
-    let (dir, options) = (root.path().join("log"), options(16 << 10));
+    let dir = root.path().join("log");
+    let options = options(16 << 10);
     let batches = sample(7, 3, 300);
     let places = write_log(&dir, options, &batches);
-    let (file, last) = (segment::path(&dir, 1), places[6]);
+    let file = segment::path(&dir, 1);
+    let last = places[6];
     assert_eq!(last.segment, 1);
     let whole = fs::read(&file).unwrap();
     for cut in (last.start..last.end).step_by(7) {

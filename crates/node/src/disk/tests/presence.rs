@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::{fs, io};
+use std::{assert_matches, fs, io};
 
 use crate::disk::{Batch, Error, Log, Options, compaction, frame, segment};
 
@@ -40,7 +40,9 @@ fn log_fails_if_a_file_is_deleted_moved_or_replaced() {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("node");
         let mut log = open(&dir, 1024, 7);
-        (0..9).for_each(|_| append(&mut log).unwrap());
+        for _ in 0..9 {
+            append(&mut log).unwrap();
+        }
         log.compact_to(frame::LogOffset { segment: 2, offset: segment::HEADER_BYTES as u64 }).unwrap();
         append(&mut log).unwrap();
         log.check_files().unwrap();
@@ -50,7 +52,7 @@ fn log_fails_if_a_file_is_deleted_moved_or_replaced() {
         fault(&dir, &log).unwrap();
         let found = if is_found_by_append { append(&mut log) } else { log.check_files() };
         assert!(found.is_err_and(|error| error.is_loss()), "fault {number}");
-        assert!(matches!(append(&mut log), Err(Error::Failed { .. })), "fault {number}");
+        assert_matches!(append(&mut log), Err(Error::Failed { .. }), "fault {number}");
     }
 }
 
@@ -62,10 +64,15 @@ fn append_after_overwrite_succeeds_only_if_a_restart_finds_all_records() {
         for is_renamed in [false, true] {
             let root = tempfile::tempdir().unwrap();
             let mut log = open(&root.path().join("node"), 16 << 10, 7);
-            let (first, copy) = (log.segment.path.clone(), root.path().join("copy"));
-            (0..before).for_each(|_| append(&mut log).unwrap());
+            let first = log.segment.path.clone();
+            let copy = root.path().join("copy");
+            for _ in 0..before {
+                append(&mut log).unwrap();
+            }
             fs::copy(&first, &copy).unwrap();
-            (0..after).for_each(|_| append(&mut log).unwrap());
+            for _ in 0..after {
+                append(&mut log).unwrap();
+            }
             let is_harmless = !is_renamed && fs::read(&first).unwrap() == fs::read(&copy).unwrap();
 
             if is_renamed { fs::rename(&copy, &first) } else { fs::copy(&copy, &first).map(drop) }.unwrap();
@@ -86,7 +93,11 @@ fn idle_log_fails_if_a_segment_of_another_log_overwrites_its_own() {
     for frames in [0, 3] {
         let root = tempfile::tempdir().unwrap();
         let mut logs = [7, 8].map(|salt| open(&root.path().join(salt.to_string()), 1024, salt));
-        logs.iter_mut().for_each(|log| (0..frames).for_each(|_| append(log).unwrap()));
+        for log in &mut logs {
+            for _ in 0..frames {
+                append(log).unwrap();
+            }
+        }
         let [mut log, other] = logs;
         fs::copy(&other.segment.path, &log.segment.path).unwrap();
         assert!(log.check_files().is_err_and(|error| error.is_loss()), "{frames} frames");
@@ -98,8 +109,11 @@ fn first_append_after_a_restart_fails_if_an_older_copy_overwrote_the_segment() {
     let root = tempfile::tempdir().unwrap();
     let mut log = open(&root.path().join("node"), 16 << 10, 7);
     let older = fs::read(&log.segment.path).unwrap();
-    (0..30).for_each(|_| append(&mut log).unwrap());
-    let (dir, options) = (log.dir.clone(), log.options);
+    for _ in 0..30 {
+        append(&mut log).unwrap();
+    }
+    let dir = log.dir.clone();
+    let options = log.options;
     drop(log);
     let (mut log, _) = Log::open(&dir, options).unwrap().finish().unwrap();
     log.require_files("companion");
@@ -113,7 +127,8 @@ fn first_append_after_a_restart_does_not_read_the_whole_segment() {
     let root = tempfile::tempdir().unwrap();
     let mut log = open(&root.path().join("node"), 16 << 10, 7);
     append(&mut log).unwrap();
-    let (dir, options) = (log.dir.clone(), log.options);
+    let dir = log.dir.clone();
+    let options = log.options;
     drop(log);
     let (mut log, _) = Log::open(&dir, options).unwrap().finish().unwrap();
     log.segment.file.write_all_at(&[1], log.segment.size - 1).unwrap();

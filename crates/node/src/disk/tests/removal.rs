@@ -1,5 +1,7 @@
 //! Tests of compaction, including crashes during the removal of segments.
 
+use std::assert_matches;
+
 use super::*;
 
 fn records(names: &[&str]) -> Records {
@@ -84,7 +86,7 @@ fn log_accepts_compaction_marker_in_old_format() {
     assert!(!five.dir.join("00000000000000000004.first").exists());
     for name in ["4.first", "00000000000000000004-.first", "00000000000000000004-64.first", "x.first"] {
         fs::write(five.dir.join(name), "").unwrap();
-        assert!(matches!(open(&five.dir, five.options), Err(Error::UnknownFile { .. })), "{name}");
+        assert_matches!(open(&five.dir, five.options), Err(Error::UnknownFile { .. }), "{name}");
         fs::remove_file(five.dir.join(name)).unwrap();
     }
 }

@@ -9,15 +9,15 @@ use base64::engine::general_purpose::STANDARD;
 use hyper::header::{AUTHORIZATION, CONNECTION, HOST, HeaderName, HeaderValue, WWW_AUTHENTICATE};
 use hyper::http::uri::Authority;
 use hyper::{Method, Request, StatusCode, Version};
+use netbelt_client::http::NEEDS_KEY;
+use netbelt_client::tls::{Access, Keyring, TrustedKey, key_list};
+use netbelt_wire::node_id::NodeId;
 
 use super::refusal_log;
 use crate::http::grpc::status::{Code, Status, is_grpc};
 use crate::http::monitoring::{probe, welcome};
 use crate::peering::upgrade;
 use crate::reply::{Reply, error};
-use netbelt_client::http::NEEDS_KEY;
-use netbelt_client::tls::{Access, Keyring, TrustedKey, key_list};
-use netbelt_wire::node_id::NodeId;
 
 /// The header in which gRPC clients of etcd send their token.
 const TOKEN: HeaderName = HeaderName::from_static("token");
@@ -59,7 +59,7 @@ pub(crate) fn admit<B>(request: &mut Request<B>, caller: &Caller, keyring: &Keyr
         if keyring.allows_plain { Ok(None) } else { Err(refuse_plain(request, caller, keyring)) }
     } else if path == upgrade::PATH {
         check_peer(request, caller, keyring)
-    } else if probe::is_check(path) || probe::is_preflight(request) || has_etcd && precedes_login(request) {
+    } else if probe::is_check(path) || probe::is_preflight(request) || (has_etcd && precedes_login(request)) {
         // A watch of the health lasts, so those of known clients must not fill the small memory for strangers.
         let is_known = caller.is_certified || caller.client_key.is_some();
         if !(is_known && path.ends_with("Health/Watch")) {
@@ -97,7 +97,7 @@ pub(crate) fn speaks_grpc<B>(request: &Request<B>) -> bool {
 /// Returns true if the request changes nothing. `POST /query` reads the state machine of a service.
 fn is_read<B>(request: &Request<B>) -> bool {
     matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS)
-        || request.method() == Method::POST && request.uri().path() == "/query"
+        || (request.method() == Method::POST && request.uri().path() == "/query")
 }
 
 fn refuse_plain<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Box<Reply> {
@@ -204,6 +204,9 @@ fn access(header: &HeaderValue, keyring: &Keyring) -> Option<(Arc<TrustedKey>, A
     if scheme.eq_ignore_ascii_case("bearer") {
         return keyring.access(credentials.trim().as_bytes());
     }
-    let decoded = STANDARD.decode(credentials.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    let decoded = STANDARD.decode(credentials.trim()).ok()?;
+    if !scheme.eq_ignore_ascii_case("basic") {
+        return None;
+    }
     keyring.access(decoded.splitn(2, |byte| *byte == b':').nth(1)?)
 }

@@ -222,7 +222,7 @@ fn is_address(host: &str) -> bool {
 }
 
 fn is_own_name(host: &str, names: &[String]) -> bool {
-    let host = host.strip_suffix('.').unwrap_or(host);
+    let host = host.trim_suffix('.');
     host.eq_ignore_ascii_case("localhost") || names.iter().any(|name| host.eq_ignore_ascii_case(name))
 }
 

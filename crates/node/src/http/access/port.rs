@@ -44,7 +44,7 @@ impl Purpose {
             Self::Clients => (path != upgrade::PATH, "this port serves only clients. Use the node's peer URL"),
             Self::Peers => (
                 matches!(path, upgrade::PATH | "/members" | "/status" | openapi::PATH)
-                    || path == "/version" && request.method() == Method::GET
+                    || (path == "/version" && request.method() == Method::GET)
                     || probe::is_check(path),
                 "this port serves only peers. Use the node's client URL",
             ),

@@ -1,13 +1,12 @@
 //! Logs why a connection or a request was refused. Refused peers retry all the time, so repeated messages are limited.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use tokio::time::Instant;
-
+use netbelt_os::lock::Mutex;
 use netbelt_wire::node_id::NodeId;
+use tokio::time::Instant;
 
 /// Time for which the same message is not repeated.
 const QUIET_TIME: Duration = Duration::from_secs(60);

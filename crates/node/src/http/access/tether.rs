@@ -1,14 +1,13 @@
 //! Ties a connection to the key or the CA that has admitted it, so that the connection ends when a reload removes that.
 
-use netbelt_os::lock::Mutex;
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Context;
 
-use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
-
 use netbelt_client::tls::TrustedKey;
+use netbelt_os::lock::Mutex;
+use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 /// Shared between the socket of a connection and the handler of its requests.
 #[derive(Clone, Debug, Default)]

@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use netbelt_client::tls::{self, ForeignCertificate, Greeting, Keyring, key_list};
 use rustls::server::Acceptor;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, timeout_at};
@@ -16,7 +17,6 @@ use super::hangup::HangupAware;
 use crate::http::access::gate::Caller;
 use crate::http::access::refusal_log;
 use crate::net::x509::{self, Certificates};
-use netbelt_client::tls::{self, ForeignCertificate, Greeting, Keyring, key_list};
 
 pub(crate) type ServerStream = Either<HangupAware, Box<TlsStream<HangupAware>>>;
 
@@ -76,7 +76,7 @@ async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, t
     let greeting = Greeting::of(&start.client_hello());
     let is_http2 = allows_http2 && greeting.offers_http2;
     let is_netbelt = greeting.node.is_some() || !greeting.keys.is_empty();
-    let operator = credentials.certificates.as_deref().filter(|_| !is_netbelt).map(Certificates::current);
+    let operator = if !is_netbelt { credentials.certificates.as_deref().map(Certificates::current) } else { None };
     let config = operator.as_ref().map(|operator| operator.configs.get(is_http2));
     let Some(config) = config.or_else(|| keys?.server(is_http2)) else {
         let has = if greeting.keys.is_empty() {
@@ -113,7 +113,7 @@ async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, t
     let leaf = session.peer_certificates().and_then(<[_]>::first);
     let signer = leaf.and_then(|leaf| keys?.signer_of(leaf));
     let certificate = leaf.filter(|_| operator.is_none()).and_then(tls::node_name).zip(signer.clone());
-    let client_key = signer.filter(|_| leaf.is_some_and(tls::is_for_client));
+    let client_key = if leaf.is_some_and(tls::is_for_client) { signer } else { None };
     let certifier = operator.filter(|_| leaf.is_some_and(|leaf| keys.is_none() || tls::issuer_name(leaf).is_none()));
     let caller = Caller { ip, is_encrypted: true, certificate, client_key, is_certified: certifier.is_some() };
     if let Some(certifier) = certifier {
@@ -144,8 +144,9 @@ fn log_peer_failure(ip: IpAddr, error: &io::Error) {
 }
 
 fn log_failure(ip: IpAddr, keys: Option<&Keyring>, greeting: Option<&Greeting>, error: &io::Error) {
-    let names = keys.map(Keyring::names).unwrap_or_default();
-    let (own, theirs) = (key_list(&names), greeting.map_or(&[][..], |greeting| &greeting.keys));
+    let names = keys.map_or_default(Keyring::names);
+    let own = key_list(&names);
+    let theirs = greeting.map_or(&[][..], |greeting| &greeting.keys);
     let foreign = ForeignCertificate::in_error(error);
     let why = if foreign.is_some() {
         format!(

@@ -53,7 +53,9 @@ impl AuthorityFilter {
             } else if self.skipped > 0 {
                 take(&mut self.skipped);
             } else if self.block > 0 {
-                take(&mut self.block).iter_mut().for_each(|byte| self.field = self.field.after(byte));
+                for byte in take(&mut self.block).iter_mut() {
+                    self.field = self.field.after(byte);
+                }
             } else if self.padding > 0 {
                 take(&mut self.padding);
             } else {
@@ -72,7 +74,8 @@ impl AuthorityFilter {
         let length = u32::from_be_bytes([0, high, middle, low]) as usize;
         match kind {
             HEADERS => {
-                (self.field, self.has_seen_request) = (Field::Start, true);
+                self.field = Field::Start;
+                self.has_seen_request = true;
                 self.has_pad_length = flags & PADDED != 0;
                 self.skipped = if flags & PRIORITY == 0 { 0 } else { PRIORITY_BYTES };
                 self.block = length.saturating_sub(self.skipped + usize::from(self.has_pad_length));
@@ -121,7 +124,8 @@ enum Text {
 
 impl Field {
     fn after(self, byte: &mut u8) -> Self {
-        let (has_high_bit, low_bits) = (*byte >= 0x80, usize::from(*byte & 0x7f));
+        let has_high_bit = *byte >= 0x80;
+        let low_bits = usize::from(*byte & 0x7f);
         match self {
             Self::Start => {
                 let (mask, has_value) = match *byte {
@@ -195,8 +199,11 @@ impl Text {
 
 /// Returns `frames` as h2 gets them if they arrive in parts of `size` bytes.
 fn filtered(frames: &[u8], size: usize) -> Vec<u8> {
-    let (mut filter, mut bytes) = (AuthorityFilter::new(), [&[0; PREFACE_BYTES], frames].concat());
-    bytes.chunks_mut(size).for_each(|part| filter.apply(part));
+    let mut filter = AuthorityFilter::new();
+    let mut bytes = [&[0; PREFACE_BYTES], frames].concat();
+    for part in bytes.chunks_mut(size) {
+        filter.apply(part);
+    }
     bytes.split_off(PREFACE_BYTES)
 }
 

@@ -3,7 +3,6 @@
 //! A step of a handshake runs until it needs more bytes from the client, so a silent client occupies nothing. Urgent handshakes get every
 //! second turn. Otherwise the oldest one goes first, so a client that has its answer finishes before the next client begins.
 
-use netbelt_os::lock::{Condvar, Mutex};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -12,6 +11,7 @@ use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Wake, Waker};
 
 use netbelt_base::threads;
+use netbelt_os::lock::{Condvar, Mutex};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
 
@@ -50,9 +50,11 @@ impl Handshakes {
         handshake: impl Future<Output = io::Result<T>> + Send + 'static,
     ) -> io::Result<T> {
         let place = Place { handshakes: self, ticket: (priority, self.next_number.fetch_add(1, Ordering::Relaxed)) };
-        let (mut handshake, readiness) = (Box::pin(handshake), Arc::new(Readiness(Notify::new())));
+        let mut handshake = Box::pin(handshake);
+        let readiness = Arc::new(Readiness(Notify::new()));
         loop {
-            let (queued_at, waker) = (Instant::now(), Waker::from(Arc::clone(&readiness)));
+            let queued_at = Instant::now();
+            let waker = Waker::from(Arc::clone(&readiness));
             let (sender, result) = oneshot::channel();
             self.submit(place.ticket, move || {
                 let polled = handshake.as_mut().poll(&mut Context::from_waker(&waker));
@@ -86,7 +88,8 @@ impl Handshakes {
             let queue = self.has_work.wait_while(self.queue(), |queue| queue.steps.is_empty());
             let mut queue = queue;
             // Any caller can claim to be a peer, so urgent steps get at most every second turn.
-            let regular = queue.steps.range((Priority::Regular, 0)..).next().filter(|_| last == Priority::Urgent);
+            let regular =
+                if last == Priority::Urgent { queue.steps.range((Priority::Regular, 0)..).next() } else { None };
             let ticket = *regular.or(queue.steps.first_key_value()).expect("a step is queued").0;
             let step = queue.steps.remove(&ticket).expect("its ticket was just read");
             drop(queue);
@@ -141,7 +144,8 @@ mod tests {
 
     /// Keeps the thread busy, after the steps that are queued, until the result is dropped.
     fn occupy(handshakes: &'static Handshakes) -> mpsc::Sender<()> {
-        let ((release, released), (start, started)) = (mpsc::channel(), mpsc::channel());
+        let (release, released) = mpsc::channel();
+        let (start, started) = mpsc::channel();
         handshakes.submit((Regular, u64::MAX), move || {
             start.send(()).unwrap();
             released.recv().unwrap_err();
@@ -153,7 +157,8 @@ mod tests {
     #[tokio::test]
     async fn peer_goes_first_then_the_oldest_client_and_a_silent_one_blocks_none() {
         static HANDSHAKES: Handshakes = Handshakes::new();
-        let (order, (answer, answered)) = (Arc::new(Mutex::new(Vec::new())), oneshot::channel());
+        let order = Arc::new(Mutex::new(Vec::new()));
+        let (answer, answered) = oneshot::channel();
         let run = |priority, name, input: Option<oneshot::Receiver<()>>| {
             let order = Arc::clone(&order);
             Box::pin(HANDSHAKES.run(priority, deadline(), async move {
@@ -165,7 +170,8 @@ mod tests {
             }))
         };
         let (_silence, never) = oneshot::channel();
-        let (mut silent, mut begun) = (run(Regular, "silent", Some(never)), run(Regular, "begun", Some(answered)));
+        let mut silent = run(Regular, "silent", Some(never));
+        let mut begun = run(Regular, "begun", Some(answered));
         for handshake in [&mut silent, &mut begun] {
             assert!(poll_immediate(handshake).await.is_none());
         }
@@ -182,7 +188,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn deadline_counts_only_the_wait_for_the_client() {
         static HANDSHAKES: Handshakes = Handshakes::new();
-        let (busy, start) = (occupy(&HANDSHAKES), Instant::now());
+        let busy = occupy(&HANDSHAKES);
+        let start = Instant::now();
         let mut silent = pin!(HANDSHAKES.run(Regular, deadline(), pending::<io::Result<()>>()));
         assert!(poll_immediate(&mut silent).await.is_none());
         tokio::time::advance(2 * PATIENCE).await;
@@ -194,7 +201,8 @@ mod tests {
     #[tokio::test]
     async fn cancelled_handshake_leaves_the_queue_at_once() {
         static HANDSHAKES: Handshakes = Handshakes::new();
-        let (_busy, socket) = (occupy(&HANDSHAKES), Arc::new(()));
+        let _busy = occupy(&HANDSHAKES);
+        let socket = Arc::new(());
         assert!(poll_immediate(HANDSHAKES.run(Regular, deadline(), ready(Ok(Arc::clone(&socket))))).await.is_none());
         assert_eq!(Arc::strong_count(&socket), 1);
     }

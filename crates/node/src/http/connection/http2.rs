@@ -3,7 +3,6 @@
 //! hyper's own limits on streams, resets and small frames break ordinary gRPC clients. They are
 //! raised here. Instead, each stream counts against the memory of the node ([`crate::http::connection::share`]), and [`super::paced`] limits the reading.
 
-use netbelt_os::lock::Mutex;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::net::IpAddr;
@@ -21,6 +20,7 @@ use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
+use netbelt_os::lock::Mutex;
 use netbelt_wire::defaults::CLIENT_STALL;
 use tokio::time::{Instant, MissedTickBehavior, Sleep, interval_at, sleep};
 
@@ -66,7 +66,8 @@ pub(crate) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, r
     let shares = [&share, &stranger].map(Arc::clone);
     let own_activity = Arc::clone(&activity);
     let service = service_fn(move |mut request: Request<Incoming>| {
-        let (activity, is_head) = (Arc::clone(&own_activity), request.method() == Method::HEAD);
+        let activity = Arc::clone(&own_activity);
+        let is_head = request.method() == Method::HEAD;
         activity.has_received.store(true, Relaxed);
         let refusal = refuse(&mut request);
         let share =
@@ -115,10 +116,13 @@ pub(crate) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, r
         .max_header_list_size(MAX_HEADER_BYTES as u32)
         .auto_date_header(false)
         .serve_connection(TokioIo::new(socket.clone()), service);
-    let (mut connection, mut stopping) = (pin!(connection), pin!(pools.stopping.cancelled()));
+    let mut connection = pin!(connection);
+    let mut stopping = pin!(pools.stopping.cancelled());
     let mut checks = interval_at(Instant::now() + CHECK_INTERVAL, CHECK_INTERVAL);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut idle, mut stalled, mut is_closing) = (Duration::ZERO, Duration::ZERO, false);
+    let mut idle = Duration::ZERO;
+    let mut stalled = Duration::ZERO;
+    let mut is_closing = false;
     let explain_resets = || {
         if socket.has_seen_request() && !activity.has_received.swap(true, Relaxed) {
             let why = "its HTTP/2 headers are malformed. Set the authority of a gRPC client (grpc.default_authority) to one HOST:PORT";
@@ -186,7 +190,7 @@ fn body_size(request: &Request<Incoming>) -> usize {
 fn count_response(reply: Reply, is_read: bool, charge: &mut Charge) -> Reply {
     let size = reply.body().size_hint().lower() as usize;
     let fits = !(SMALL_ANSWER..=LARGE_ANSWER).contains(&size) || charge.grow_to(charge.bytes() + size, false);
-    if fits || !is_read && !reply.status().is_client_error() { reply } else { Refusal::overloaded().into_reply() }
+    if fits || (!is_read && !reply.status().is_client_error()) { reply } else { Refusal::overloaded().into_reply() }
 }
 
 /// The events on a connection since the last check, and the bytes that wait for the client's window.
@@ -224,7 +228,8 @@ fn outgoing(reply: Reply, is_head: bool, charge: Option<Charge>, activity: Arc<A
     if !needs_trailers {
         head.headers.remove(CONNECTION);
     }
-    let (ending, slot) = (head.extensions.remove(), head.extensions.remove::<Arc<StreamSlot>>());
+    let ending = head.extensions.remove();
+    let slot = head.extensions.remove::<Arc<StreamSlot>>();
     if let Some(slot) = &slot {
         let mut streams = activity.event_streams();
         streams.retain(|stream| stream.strong_count() > 0);

@@ -3,7 +3,6 @@
 //! Most connections have one call at a time. With a task of its own, that call would wait behind all other connections twice, and its
 //! memory would leave the processor's cache each time.
 
-use netbelt_os::lock::Mutex;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, MutexGuard};
@@ -11,6 +10,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use futures_util::future::BoxFuture;
 use hyper::rt::Executor;
+use netbelt_os::lock::Mutex;
 
 /// Owns the stream.
 #[derive(Default)]

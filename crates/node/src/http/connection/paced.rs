@@ -3,12 +3,12 @@
 //! The crate h2 reads until the socket is empty before it hands over the first request, so a fast sender could fill the memory and keep
 //! the thread. It also flushes after each larger DATA frame, which would cost several system calls per response.
 
-use netbelt_os::lock::Mutex;
 use std::io::{self, ErrorKind};
 use std::pin::{Pin, pin};
 use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, ready};
 
+use netbelt_os::lock::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::authority::AuthorityFilter;
@@ -99,7 +99,8 @@ impl<S: AsyncWrite + Unpin> Paced<S> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Paced<S> {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let (mut state, before) = (self.state(), into.filled().len());
+        let mut state = self.state();
+        let before = into.filled().len();
         if state.may_read == 0 {
             return Poll::Pending; // `turn` arranges the wake-up
         }

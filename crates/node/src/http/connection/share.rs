@@ -58,7 +58,8 @@ struct Pool {
 
 impl Default for Pools {
     fn default() -> Self {
-        let (budget, (least, most)) = (Budget::of_process(), MESSAGE_MEMORY);
+        let budget = Budget::of_process();
+        let (least, most) = MESSAGE_MEMORY;
         Self::new(budget.bodies().min(MAX_STREAM_MEMORY), budget.responses().clamp(least, most), budget.overdraft())
     }
 }
@@ -121,7 +122,8 @@ impl Share {
     }
 
     pub(crate) fn has_room(&self, kind: Kind, bytes: usize) -> bool {
-        let (held, pool) = (self.held(kind), self.counters(kind).1);
+        let held = self.held(kind);
+        let pool = self.counters(kind).1;
         held + bytes <= GUARANTEED || held < pool.size.saturating_sub(pool.used.load(Relaxed))
     }
 
@@ -195,10 +197,11 @@ impl Charge {
     /// Returns false, and changes nothing, if the connection may not hold that much.
     #[must_use]
     pub(crate) fn grow_to(&mut self, bytes: usize, may_overdraw: bool) -> bool {
-        let (share, more) = (&self.share, bytes.saturating_sub(self.bytes));
+        let share = &self.share;
+        let more = bytes.saturating_sub(self.bytes);
         let is_granted = (1..=self.bytes).contains(&bytes)
             || share.has_room(self.kind, more)
-            || may_overdraw && share.pools.may_overdraw();
+            || (may_overdraw && share.pools.may_overdraw());
         if is_granted {
             let (held, pool) = share.counters(self.kind);
             held.fetch_add(more, Relaxed);

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use hyper::header::{CACHE_CONTROL, CONNECTION, HeaderMap, HeaderValue};
+use netbelt_wire::sse;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
 use crate::http::connection::hangup::StreamSlot;
 use crate::reply::{Body, BrokenOff, Refusal, Reply, of_type};
-use netbelt_wire::sse;
 
 /// Interval between keep-alive messages to an idle watcher. It is well below the idle timeouts of proxies.
 pub(crate) const WATCH_KEEP_ALIVE: Duration = Duration::from_secs(15);

@@ -11,7 +11,9 @@ pub(crate) fn check_size(body: &[u8]) -> Result<(), String> {
     if body.len() <= MAX_TEXT_BYTES {
         return Ok(());
     }
-    let (mut rest, mut previous, mut values) = (body, &body[..0], 0);
+    let mut rest = body;
+    let mut previous = &body[..0];
+    let mut values = 0;
     while !rest.is_empty() {
         let (between, from_quote) = rest.split_at(memchr::memchr(b'"', rest).unwrap_or(rest.len()));
         let (string, after) = from_quote.split_at(string_length(from_quote));
@@ -22,7 +24,8 @@ pub(crate) fn check_size(body: &[u8]) -> Result<(), String> {
         if string.len() > MAX_TEXT_BYTES && !(between.trim_ascii() == b":" && is_data_field(previous)) {
             return Err(format!("a string of {} bytes is neither a key nor a value", string.len() - 2));
         }
-        (rest, previous) = (after, string);
+        rest = after;
+        previous = string;
     }
     Ok(())
 }
@@ -35,7 +38,7 @@ fn string_length(json: &[u8]) -> usize {
 
 fn is_data_field(name: &[u8]) -> bool {
     let name = serde_json::from_slice::<String>(name).unwrap_or_default();
-    DATA_FIELDS.contains(&name.strip_suffix("_base64").unwrap_or(&name))
+    DATA_FIELDS.contains(&name.trim_suffix("_base64"))
 }
 
 #[derive(Debug, Default)]

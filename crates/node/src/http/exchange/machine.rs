@@ -5,15 +5,14 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hyper::StatusCode;
+use netbelt_protocols::protocol::Protocol;
+use netbelt_wire::defaults::REQUEST_TIMEOUT;
 use tokio::time::Instant;
 
-use super::pending::ANSWER_GRACE;
-use super::pending::PendingRequests;
+use super::pending::{ANSWER_GRACE, PendingRequests};
 use crate::net::driver::{Handle, Stopped};
 use crate::net::writer::DiskMetrics;
 use crate::reply::Refusal;
-use netbelt_protocols::protocol::Protocol;
-use netbelt_wire::defaults::REQUEST_TIMEOUT;
 
 /// The error that halted the node, if any. The process keeps running after such an error, so that it can report the error.
 pub type Halted = Arc<OnceLock<String>>;

@@ -8,7 +8,6 @@
 //! always gets a response. That response echoes the request, so it can reuse the request's memory. The response to a failed conditional
 //! write normally has the key's current value, but omits the value if no memory is free.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,6 +18,10 @@ use futures_util::future::poll_immediate;
 use http_body_util::BodyExt;
 use hyper::StatusCode;
 use hyper::body::{Body as _, Bytes, Incoming};
+use netbelt_client::http::connection::transmission_time;
+use netbelt_os::lock::Mutex;
+use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use netbelt_wire::mutant;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -27,9 +30,6 @@ use crate::http::connection::share::Pools;
 use crate::http::exchange::request::MAX_HEADER_BYTES;
 use crate::limits::budget::Budget;
 use crate::reply::{Body, Refusal, Reply};
-use netbelt_client::http::connection::transmission_time;
-use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
-use netbelt_wire::mutant;
 
 /// Timeout for the body of a request. A large body has longer while it keeps arriving.
 pub(crate) const BODY_TIMEOUT: Duration = Duration::from_secs(20);
@@ -126,8 +126,8 @@ impl Memory {
         let mut room: Reservation = None;
         loop {
             let reply = read().await?;
-            let (permits, held) =
-                (self.permits_for(&reply), room.as_ref().map_or(0, OwnedSemaphorePermit::num_permits));
+            let permits = self.permits_for(&reply);
+            let held = room.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
             if permits <= held {
                 return Ok(attach_reservation(reply, room));
             } else if room.take().is_some() {
@@ -283,7 +283,8 @@ impl Upload<'_> {
     }
 
     async fn read(&mut self, mut body: Incoming) -> Result<(), Refusal> {
-        let (announced, start) = (body.size_hint().lower() as usize, Instant::now());
+        let announced = body.size_hint().lower() as usize;
+        let start = Instant::now();
         loop {
             let deadline = body_deadline(start, self.bytes.len());
             let frame = tokio::select! {
@@ -415,7 +416,8 @@ mod tests {
 
     #[tokio::test]
     async fn large_read_waits_for_room_and_reads_again() {
-        let (memory, reads) = (Memory::default(), AtomicU64::new(0));
+        let memory = Memory::default();
+        let reads = AtomicU64::new(0);
         let all = memory.responses.try_acquire_many(memory.response_bytes as u32).unwrap();
         let mut reading = Box::pin(memory.read(|| async {
             reads.fetch_add(1, Ordering::Relaxed);
@@ -433,10 +435,13 @@ mod tests {
     async fn upload_is_aborted_only_if_its_memory_is_needed() {
         const LARGE: usize = MAX_BODY_MEMORY / 93;
         const SMALL: usize = 100 << 10;
-        let (bodies, end) = (Arc::new(Bodies::new(MAX_BODY_MEMORY, false)), CancellationToken::new());
+        let bodies = Arc::new(Bodies::new(MAX_BODY_MEMORY, false));
+        let end = CancellationToken::new();
         let (sender, mut results) = tokio::sync::mpsc::unbounded_channel();
         let begin = |id, size: usize| {
-            let (bodies, end, sender) = (Arc::clone(&bodies), end.clone(), sender.clone());
+            let bodies = Arc::clone(&bodies);
+            let end = end.clone();
+            let sender = sender.clone();
             async move {
                 let mut body = bodies.begin(id);
                 let grown = body.grow(size + SMALL_BODY).await.is_ok();
@@ -451,7 +456,9 @@ mod tests {
         let mut all = tokio::task::JoinSet::new();
         for (ids, size) in [(0..93, LARGE), (100..150, SMALL)] {
             let number = ids.clone().count();
-            ids.for_each(|id| drop(all.spawn(begin(id, size))));
+            for id in ids {
+                all.spawn(begin(id, size));
+            }
             for _ in 0..number {
                 assert_eq!(results.recv().await, Some(true));
             }

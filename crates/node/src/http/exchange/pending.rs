@@ -1,13 +1,12 @@
 //! Tracks the requests that wait for a response from the state machine.
 
-use netbelt_os::lock::Mutex;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
+use netbelt_os::lock::Mutex;
+use netbelt_protocols::serial_map::SerialMap;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
-
-use netbelt_protocols::serial_map::SerialMap;
 
 /// Extra time that the server waits after a request's timeout, because a slow disk can delay the state machine's response.
 pub(crate) const ANSWER_GRACE: Duration = Duration::from_millis(100);

@@ -4,13 +4,13 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
+use netbelt_wire::defaults::{MAX_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
+use netbelt_wire::node_id::{InvalidNodeId, NodeId};
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 
 use super::json_scan;
 use crate::reply::Refusal;
-use netbelt_wire::defaults::{MAX_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
-use netbelt_wire::node_id::{InvalidNodeId, NodeId};
 
 /// Maximum size of the request line and headers of an HTTP request.
 pub(crate) const MAX_HEADER_BYTES: usize = 16 << 10;

@@ -3,21 +3,21 @@
 //! The source of a transfer is read once. The transfer keeps its latest bytes, because those that were in flight are lost with the
 //! connection. A transfer without a connection is parked: it ends after [`RESUME_TIME`], or when a new transfer needs its slot.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, MutexGuard};
 
 use hyper::StatusCode;
 use hyper::body::Bytes;
 use hyper::header::HeaderValue;
+use netbelt_client::http::{RESUME_TIME, TRANSFER};
+use netbelt_os::lock::Mutex;
+use netbelt_wire::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::request::Parameters;
 use crate::limits::budget::Budget;
 use crate::reply::{Body, BrokenOff, Refusal, Reply, of_type};
-use netbelt_client::http::{RESUME_TIME, TRANSFER};
-use netbelt_wire::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
 
 /// A client that takes no part of this size for `CLIENT_STALL` has stopped reading.
 pub(crate) const PART_BYTES: usize = 64 << 10;
@@ -234,7 +234,9 @@ mod tests {
     /// Starts a transfer of the bytes 0 to 249.
     async fn start(transfers: &Transfers) -> Reply {
         let (parts, source) = mpsc::channel(25);
-        (0..25).for_each(|ten| parts.try_send(Ok((10 * ten..10 * ten + 10).collect())).unwrap());
+        for ten in 0..25 {
+            parts.try_send(Ok((10 * ten..10 * ten + 10).collect())).unwrap();
+        }
         transfers.start(transfers.slot().await.unwrap(), source).ok().unwrap()
     }
 

@@ -108,7 +108,8 @@ pub(crate) fn finish(mut meter: Option<Meter>, code: Code) {
 
 impl Drop for Meter {
     fn drop(&mut self) {
-        let (calls, took) = (self.calls, self.start.elapsed());
+        let calls = self.calls;
+        let took = self.start.elapsed();
         let code = match (self.code, self.deadline) {
             (Some(code), _) => code,
             // A client cancels at its deadline, which started to run before the call arrived.

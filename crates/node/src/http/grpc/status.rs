@@ -135,7 +135,8 @@ impl Status {
 
     /// Returns the line with which the gateway ends a stream that has failed.
     pub(crate) fn last_line(&self) -> Bytes {
-        let (code, http) = (self.code as u8, self.code.in_gateway());
+        let code = self.code as u8;
+        let http = self.code.in_gateway();
         let error = json!({
             "grpc_code": code, "http_code": http.as_u16(), "message": self.message, "http_status": http.canonical_reason(),
         });

@@ -2,12 +2,12 @@
 
 use hyper::Uri;
 use hyper::body::Bytes;
+use netbelt_client::documents::HEALTHY;
 use serde_json::json;
 
 use super::monitor::health_status;
 use crate::reply;
 use crate::reply::Reply;
-use netbelt_client::documents::HEALTHY;
 
 const ALARM: &str = "the alarm NOSPACE is raised. Clear it with etcdctl alarm disarm";
 

@@ -10,7 +10,6 @@
 //! with `Last-Event-ID` or `?after=`. The node keeps the latest `FEED_EVENTS` events. If a client requests older events or falls too far
 //! behind, the stream ends with `event: gone`. The client should then read `/status` before it reconnects.
 
-use netbelt_os::lock::Mutex;
 use std::collections::VecDeque;
 use std::sync::{Arc, MutexGuard};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -18,6 +17,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::BytesMut;
 use hyper::Request;
 use hyper::body::{Bytes, Incoming};
+use netbelt_client::documents::{NodeEvent, TimedStatus, read, stamped};
+use netbelt_os::lock::Mutex;
+use netbelt_wire::defaults::{CLIENT_STALL, MAX_WATCHERS};
+use netbelt_wire::sse;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -31,9 +34,6 @@ use crate::http::exchange::request::Parameters;
 use crate::net::driver::Stopped;
 use crate::net::writer::DiskMetrics;
 use crate::reply::{BrokenOff, Refusal, Reply, no_content};
-use netbelt_client::documents::{NodeEvent, TimedStatus, read, stamped};
-use netbelt_wire::defaults::{CLIENT_STALL, MAX_WATCHERS};
-use netbelt_wire::sse;
 
 /// Number of recent events that a node keeps for `GET /events`. This covers hours in a stable cluster, and minutes in an unstable one.
 const FEED_EVENTS: usize = 1024;
@@ -161,7 +161,8 @@ impl Feed {
     fn stream(&self, after: u64, slot: OwnedSemaphorePermit) -> Reply {
         let (parts, body) = mpsc::channel(1);
         let abort = CancellationToken::new();
-        let (feed, task_abort) = (self.clone(), abort.clone());
+        let feed = self.clone();
+        let task_abort = abort.clone();
         tokio::spawn(async move {
             let shutdown = feed.shutdown.clone();
             let end = shutdown.run_until_cancelled(feed.run(after, &parts)).await;
@@ -214,7 +215,9 @@ impl Feed {
             return Err(Gone); // discarded, or from before a restart
         }
         let mut out = BytesMut::new();
-        latest.events.iter().skip((missed - latest.first) as usize).for_each(|event| out.extend_from_slice(event));
+        for event in latest.events.iter().skip((missed - latest.first) as usize) {
+            out.extend_from_slice(event);
+        }
         Ok((out.freeze(), next - 1))
     }
 
@@ -237,7 +240,9 @@ mod tests {
     #[test]
     fn feed_keeps_only_as_many_events_as_its_limit() {
         let feed = Feed::with_limits(3, 1);
-        (0..10).for_each(|number| feed.tell("frame", &number.into()));
+        for number in 0..10 {
+            feed.tell("frame", &number.into());
+        }
         assert_eq!(feed.latest().events.len(), 3);
     }
 

@@ -1,9 +1,9 @@
 //! The fields that `/status` has in every protocol: how long the leader has led, why it was elected, and how long the latest fsync took.
 
+use netbelt_client::documents::{Name, RoleEvent, TimedStatus};
 use tokio::time::Instant;
 
 use crate::net::writer::DiskMetrics;
-use netbelt_client::documents::{Name, RoleEvent, TimedStatus};
 
 /// The leader that the node's latest `role` event names.
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ impl Leadership {
         if self.0.as_ref().is_some_and(|current| (Some(&current.leader), current.term) == (leader.as_ref(), term)) {
             return;
         }
-        let reason = reason.filter(|_| role.as_deref() == Some("leader"));
+        let reason = if role.as_deref() == Some("leader") { reason } else { None };
         self.0 = leader.map(|leader| Current { leader, term, since: Instant::now(), reason });
     }
 

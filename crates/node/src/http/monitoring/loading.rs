@@ -1,6 +1,7 @@
 //! The responses of a node that is still loading its data directory.
 
 use hyper::{Request, StatusCode};
+use netbelt_client::documents::HEALTHY;
 use serde_json::json;
 
 use super::checks::Faults;
@@ -10,7 +11,6 @@ use crate::http::grpc::status::{Code, Status};
 use crate::peering::upgrade;
 use crate::reply;
 use crate::reply::{Refusal, Reply};
-use netbelt_client::documents::HEALTHY;
 
 const LOADING: &str = "this node is loading its data directory";
 

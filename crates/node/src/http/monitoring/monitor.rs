@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, StatusCode};
+use netbelt_client::documents::{HEALTHY, Health};
 use netbelt_protocols::protocol::Protocol;
 use serde::Serialize;
 
@@ -12,7 +13,6 @@ use crate::http::exchange::machine::inspect_with_timeout;
 use crate::net::driver::Handle;
 use crate::net::writer::DiskMetrics;
 use crate::reply::{Refusal, Reply, json, of_type};
-use netbelt_client::documents::{HEALTHY, Health};
 
 pub(crate) const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 pub(crate) const CATCHING_UP: &str = "this node has not applied the data of its cluster yet";

@@ -5,6 +5,8 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use netbelt_base::file_lock::LockedFile;
+
 use super::identity::{FileId, Identity, LOCK, Origin, STORE_FORMAT, lock};
 use super::layout::{self, LayoutError, UNFINISHED};
 use super::owner_mark;
@@ -12,7 +14,6 @@ use super::replacement::LOG;
 use crate::identity::files::{DataDirError, VERSION, io_error, is_harmless, sync};
 use crate::identity::random_id::RandomId;
 use crate::net::private;
-use netbelt_base::file_lock::LockedFile;
 
 /// A directory without data, which this process has locked.
 #[derive(Debug)]

@@ -6,12 +6,12 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
+use netbelt_base::file_lock::LockedFile;
 use serde::{Deserialize, Serialize};
 
 use crate::identity::files::{DataDirError, IDENTITY, VERSION, io_error, read_json, write_durably};
 use crate::identity::random_id::RandomId;
 use crate::net::private;
-use netbelt_base::file_lock::LockedFile;
 
 /// The format of a new data directory.
 pub const FORMAT: u32 = 2;
@@ -110,7 +110,9 @@ impl Identity {
 
     /// Sets the format, protocol and netbelt version to the current values.
     pub(super) fn stamp(&mut self, protocol: u32) {
-        (self.format, self.protocol, self.netbelt) = (self.format.max(FORMAT), protocol, VERSION.to_owned());
+        self.format = self.format.max(FORMAT);
+        self.protocol = protocol;
+        self.netbelt = VERSION.to_owned();
     }
 
     /// Gives a restore without a name to the node `id`. Returns true if that has changed the identity.

@@ -43,7 +43,8 @@ pub enum LayoutError {
 /// # Errors
 /// If `dir` has etcd's data, or more than one set of data.
 pub fn locate(dir: &Path, is_etcd: bool) -> Result<PathBuf, LayoutError> {
-    let (member, outer) = (dir.join(MEMBER), data_files(dir));
+    let member = dir.join(MEMBER);
+    let outer = data_files(dir);
     let home = if has_files(&member)? {
         check_member(dir, &member, outer)?;
         member
@@ -97,7 +98,8 @@ pub(super) fn block_etcd(home: &Path) {
 fn check_member(dir: &Path, member: &Path, outer: Vec<&'static str>) -> Result<(), LayoutError> {
     let has_own = !data_files(member).is_empty();
     if !outer.is_empty() {
-        let (dir, member) = (dir.to_owned(), member.to_owned());
+        let dir = dir.to_owned();
+        let member = member.to_owned();
         return Err(if has_own || files_of_etcd(&member)?.is_empty() {
             LayoutError::TwoSets { dir, member, outer }
         } else {
@@ -185,6 +187,8 @@ fn has_only(dir: &Path, is_allowed: impl Fn(&DirEntry) -> bool) -> Result<bool, 
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// Creates `files`, of which those that end with a slash are folders, and returns the results for raft-node and for etcd.
@@ -249,6 +253,6 @@ mod tests {
     fn member_is_not_chosen_while_a_process_locks_its_parent() {
         let dir = tempfile::tempdir().unwrap();
         let _lock = lock(dir.path(), false).unwrap();
-        assert!(matches!(locate(dir.path(), true), Err(LayoutError::Access(DataDirError::InUse(_)))));
+        assert_matches!(locate(dir.path(), true), Err(LayoutError::Access(DataDirError::InUse(_))));
     }
 }

@@ -28,11 +28,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use netbelt_base::file_lock::LockedFile;
+
 use super::files::{self, IDENTITY, io_error, is_harmless};
 use super::known_peers::{self, lone_copy};
 use super::random_id::RandomId;
 use crate::net::private;
-use netbelt_base::file_lock::LockedFile;
 
 mod fresh;
 mod identity;
@@ -43,13 +44,11 @@ mod replacement;
 
 pub use files::{DataDirError, VERSION};
 pub use fresh::Fresh;
-pub use identity::FORMAT;
 pub(crate) use identity::STORE_FORMAT;
-pub use identity::{Named, Origin};
+pub use identity::{FORMAT, Named, Origin};
+use identity::{FileId, Identity, LOCK, lock};
 pub use layout::{LayoutError, locate};
 pub use remains::Remains;
-
-use identity::{FileId, Identity, LOCK, lock};
 
 /// A data directory that this process has locked exclusively.
 #[derive(Debug)]
@@ -233,6 +232,8 @@ pub fn owner(path: &Path, tool: &str) -> Result<String, DataDirError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn claim(members: &BTreeMap<String, String>) -> Claim<'_> {
@@ -252,9 +253,9 @@ mod tests {
     fn data_directory_cannot_be_opened_twice() {
         let dir = tempfile::tempdir().unwrap();
         let first = open(dir.path()).unwrap();
-        assert!(matches!(open(dir.path()), Err(DataDirError::InUse(_))));
+        assert_matches!(open(dir.path()), Err(DataDirError::InUse(_)));
         drop(first);
-        assert!(matches!(open_as(dir.path(), "n2", false), Err(DataDirError::Other { id, .. }) if id == "n1"));
+        assert_matches!(open_as(dir.path(), "n2", false), Err(DataDirError::Other { id, .. }) if id == "n1");
         assert!(open(dir.path()).is_ok());
     }
 
@@ -294,7 +295,7 @@ mod tests {
     fn directory_is_rejected_if_it_has_unrelated_files() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("thesis.tex"), "x").unwrap();
-        assert!(matches!(open(dir.path()), Err(DataDirError::Foreign(_))));
+        assert_matches!(open(dir.path()), Err(DataDirError::Foreign(_)));
         assert!(!dir.path().join("LOCK").exists());
     }
 
@@ -302,10 +303,10 @@ mod tests {
     fn newer_or_damaged_identity_file_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(IDENTITY), r#"{"format":5,"whatever":"it holds"}"#).unwrap();
-        assert!(matches!(open(dir.path()), Err(DataDirError::Newer { format: 5, .. })));
+        assert_matches!(open(dir.path()), Err(DataDirError::Newer { format: 5, .. }));
         for damaged in ["{", "", r#"{"format":1}"#] {
             fs::write(dir.path().join(IDENTITY), damaged).unwrap();
-            assert!(matches!(open(dir.path()), Err(DataDirError::Damaged { .. })), "{damaged}");
+            assert_matches!(open(dir.path()), Err(DataDirError::Damaged { .. }), "{damaged}");
         }
     }
 
@@ -320,7 +321,8 @@ mod tests {
     #[test]
     fn copy_of_data_directory_is_rejected_by_default() {
         let dir = tempfile::tempdir().unwrap();
-        let (original, copy) = (dir.path().join("original"), dir.path().join("copy"));
+        let original = dir.path().join("original");
+        let copy = dir.path().join("copy");
         drop(open(&original).unwrap());
         fs::create_dir(&copy).unwrap();
         fs::copy(original.join(IDENTITY), copy.join(IDENTITY)).unwrap();

@@ -7,9 +7,8 @@
 //!
 //! A missing or older mark contradicts nothing. So marks need no flush, and releases that do not write them can use the directory.
 
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 use super::identity::Identity;
 use super::replacement::LOG;
@@ -22,7 +21,7 @@ use crate::net::private;
 /// Marks the log in `dir` with the latest stored start, and removes the older marks. A full disk must not prevent a start.
 pub(super) fn write(dir: &Path, incarnation: RandomId) {
     let boot = history(dir).map(|history| history.latest());
-    let boot = boot.map(|Boot { number, id }| format!("-{number}-{id}")).unwrap_or_default();
+    let boot = boot.map_or_default(|Boot { number, id }| format!("-{number}-{id}"));
     let log = dir.join(LOG);
     let new = log.join(format!("{incarnation}{boot}.{WITNESS}"));
     let replace = || -> io::Result<()> {
@@ -38,7 +37,8 @@ pub(super) fn write(dir: &Path, incarnation: RandomId) {
 pub(super) fn is_overlaid(dir: &Path) -> bool {
     // A node may be starting. It writes these files in the opposite order.
     let log = dir.join(LOG);
-    let (first, marks) = (first_segment(&log).unwrap_or(0), witnesses(&log));
+    let first = first_segment(&log).unwrap_or(0);
+    let marks = witnesses(&log);
     let marks: Vec<_> = marks.iter().filter_map(|mark| Some((parse(mark)?, mark.metadata().ok()?.len()))).collect();
     let history = history(dir);
     let Ok(Some(identity)) = Identity::read(dir) else { return false };
@@ -48,11 +48,11 @@ pub(super) fn is_overlaid(dir: &Path) -> bool {
     let contradicts = |((incarnation, boot), len): ((RandomId, Option<Boot>), u64)| {
         incarnation != identity.incarnation
             || boot.zip(history.as_ref()).is_some_and(|(boot, history)| {
-                is_unknown(boot, history) || boot == history.latest() && len < first && has_segment(&log, len)
+                is_unknown(boot, history) || (boot == history.latest() && len < first && has_segment(&log, len))
             })
     };
     // The first condition also covers a directory without marks.
-    identity.unstarted && history.is_some() || marks.into_iter().any(contradicts)
+    (identity.unstarted && history.is_some()) || marks.into_iter().any(contradicts)
 }
 
 fn history(dir: &Path) -> Option<BootHistory> {
@@ -81,7 +81,9 @@ mod tests {
     fn mark_contradicts_only_another_directory_or_an_unknown_start() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path();
-        (1..=2).for_each(|boot| start(dir, boot));
+        for boot in 1..=2 {
+            start(dir, boot);
+        }
         assert_eq!(witnesses(&dir.join(LOG)), [dir.join("log/0000000000000007-2-0000000000000002.owner")]);
         for (name, is_foreign) in [
             ("0000000000000007", false),

@@ -5,13 +5,14 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use netbelt_base::file_lock::LockedFile;
+
 use super::identity::{Identity, lock};
 use super::layout;
 use super::replacement::{BEFORE, LOG, STAGING, finish_or_discard, is_interrupted, move_into};
 use crate::identity::files::{DataDirError, IDENTITY, io_error, sync, write_durably};
 use crate::identity::random_id::RandomId;
 use crate::net::private;
-use netbelt_base::file_lock::LockedFile;
 
 /// The data directory of a stopped node. No node can open the directory while this value exists.
 #[derive(Debug)]
@@ -98,7 +99,8 @@ impl Remains {
     /// If an I/O operation fails. The directory is then either unchanged, or the next process to open it completes the replacement.
     pub fn replace(mut self, before: &str, incarnation: RandomId, protocol: u32) -> Result<PathBuf, DataDirError> {
         let lock = self.lock.take().expect("it was taken");
-        let (ready, old) = (self.path.join(STAGING), self.path.join(before));
+        let ready = self.path.join(STAGING);
+        let old = self.path.join(before);
         write_durably(&ready, BEFORE, |_| before.as_bytes().to_vec())?;
         let mut identity = Identity {
             incarnation,
@@ -121,6 +123,8 @@ impl Remains {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::identity::data_dir::tests::open;
 
@@ -162,8 +166,8 @@ mod tests {
     fn replacing_data_directory_keeps_backup_of_old_data() {
         let dir = directory();
         let remains = take(dir.path());
-        assert!(matches!(open(dir.path()), Err(DataDirError::InUse(_))));
-        assert!(matches!(Remains::look(dir.path(), "raft-node"), Err(DataDirError::InUse(_))));
+        assert_matches!(open(dir.path()), Err(DataDirError::InUse(_)));
+        assert_matches!(Remains::look(dir.path(), "raft-node"), Err(DataDirError::InUse(_)));
         assert_eq!((remains.id(), remains.first_members().len()), ("n1", 2));
         make_log(&remains);
         assert_eq!(remains.replace("before-1", RandomId(8), 2).unwrap(), dir.path().join("before-1"));
@@ -177,7 +181,9 @@ mod tests {
             let dir = directory();
             let remains = take(dir.path());
             make_log(&remains);
-            let (at, ready, old) = (dir.path(), dir.path().join(STAGING), dir.path().join("before-1"));
+            let at = dir.path();
+            let ready = dir.path().join(STAGING);
+            let old = dir.path().join("before-1");
             write_durably(&ready, BEFORE, |_| b"before-1".to_vec()).unwrap();
             let mut identity =
                 Identity { incarnation: RandomId(8), members: BTreeMap::new(), ..remains.identity.clone() };
@@ -190,7 +196,7 @@ mod tests {
             }
             drop(remains);
             if steps > 0 {
-                assert!(matches!(Remains::look(at, "raft-node"), Err(DataDirError::Interrupted(_))), "{steps}");
+                assert_matches!(Remains::look(at, "raft-node"), Err(DataDirError::Interrupted(_)), "{steps}");
                 assert!(open(at).is_ok(), "{steps}");
                 assert_replaced(at);
             } else {
@@ -207,12 +213,12 @@ mod tests {
         let first = Remains::look(dir.path(), "raft-node").unwrap();
         let second = Remains::look(dir.path(), "raft-node").unwrap();
         assert_eq!(first.log(), second.log());
-        assert!(matches!(open(dir.path()), Err(DataDirError::InUse(_))));
+        assert_matches!(open(dir.path()), Err(DataDirError::InUse(_)));
         drop((first, second));
         open(dir.path()).unwrap();
         let nothing = tempfile::tempdir().unwrap();
-        assert!(matches!(Remains::look(nothing.path(), "raft-node"), Err(DataDirError::Nothing(_))));
-        assert!(matches!(Remains::take(nothing.path(), "raft-node", "n1"), Err(DataDirError::Nothing(_))));
+        assert_matches!(Remains::look(nothing.path(), "raft-node"), Err(DataDirError::Nothing(_)));
+        assert_matches!(Remains::take(nothing.path(), "raft-node", "n1"), Err(DataDirError::Nothing(_)));
         assert_eq!(fs::read_dir(nothing.path()).unwrap().count(), 0);
     }
 }

@@ -12,8 +12,9 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use crate::identity::files::{DataDirError, IDENTITY, LIMITS, PEERS, STARTS, io_error, sync};
 use netbelt_base::file_lock::LockedFile;
+
+use crate::identity::files::{DataDirError, IDENTITY, LIMITS, PEERS, STARTS, io_error, sync};
 
 /// Subdirectory in which the replacement content of a data directory is prepared.
 pub(super) const STAGING: &str = "new-cluster.tmp";

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use netbelt_protocols::founding::{self, Verdict};
+
 use super::hello::Hello;
 use super::peer_rejected::{Membership, PeerRejected};
 use super::peers_file::PeersFile;
 use super::refusals::Rejections;
 use crate::identity::random_id::RandomId;
 use crate::net::setting_names::SettingNames;
-use netbelt_protocols::founding::{self, Verdict};
 
 /// Maximum number of peer names that a node remembers. This is far more than a cluster has, but limits the damage that a client with
 /// made-up names can do.

@@ -3,9 +3,10 @@
 use std::fmt;
 use std::str::FromStr;
 
+use netbelt_protocols::founding::Introduction;
+
 use crate::identity::boot_history::{Boot, BootHistory, InvalidBootHistory};
 use crate::identity::random_id::RandomId;
-use netbelt_protocols::founding::Introduction;
 
 /// The identity that a node sends to a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]

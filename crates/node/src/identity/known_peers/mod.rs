@@ -9,12 +9,14 @@
 //! stores that incarnation in the node's [`MemberAddr`]. The cluster has a random id too, so that nodes of two clusters reject each other
 //! if their addresses are mixed up.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{MutexGuard, OnceLock};
 
+use bootstrap::MAX_KNOWN_PEERS;
+use netbelt_os::lock::Mutex;
+use netbelt_protocols::founding;
 use tokio::sync::watch;
 
 use super::boot_history::BootHistory;
@@ -22,8 +24,6 @@ use super::files::DataDirError;
 use super::random_id::{MemberAddr, RandomId};
 use crate::net::setting_names::SettingNames;
 use crate::net::writer::DiskMetrics;
-use bootstrap::MAX_KNOWN_PEERS;
-use netbelt_protocols::founding;
 
 mod bootstrap;
 mod copies;
@@ -36,11 +36,10 @@ mod refusals;
 mod replacements;
 mod voters;
 
+use bootstrap::{Bootstrap, PeerStatus};
 pub use hello::{Hello, Known};
 pub(crate) use notes::addrs_in;
 pub use peer_rejected::{Membership, PeerRejected};
-
-use bootstrap::{Bootstrap, PeerStatus};
 use peers_file::{Peer, PeersFile};
 use refusals::Rejections;
 
@@ -211,7 +210,8 @@ impl KnownPeers {
     }
 
     fn check_and_store(&self, peer: &str, hello: &Hello, member: Option<&MemberAddr>) -> Result<(), PeerRejected> {
-        let (me, name) = (self.me.clone(), peer.to_owned());
+        let me = self.me.clone();
+        let name = peer.to_owned();
         let mut file = self.file();
         let is_known_otherwise = hello.knows.is_some_and(|it| it.incarnation != self.incarnation);
         if self.is_new() && !file.wiped && hello.has_begun && is_known_otherwise {
@@ -345,7 +345,8 @@ impl KnownPeers {
         }
         self.persist(&mut file, peer, |file| {
             if let Some(known) = file.peers.get_mut(peer) {
-                (known.start, known.copies) = (None, Vec::new());
+                known.start = None;
+                known.copies = Vec::new();
             }
         })?;
         Ok(true)
@@ -468,7 +469,7 @@ impl KnownPeers {
         let mut file = self.file();
         let mut slot = self.bootstrap.lock();
         let Some(bootstrap) = slot.as_mut() else { return };
-        if !bootstrap.may_begin(&file) || self.membership == Membership::Fixed && !bootstrap.has_majority() {
+        if !bootstrap.may_begin(&file) || (self.membership == Membership::Fixed && !bootstrap.has_majority()) {
             return;
         }
         let awaited = bootstrap.exempt_peers();
@@ -566,7 +567,7 @@ impl KnownPeers {
         let mut changed = file.clone();
         change(&mut changed);
         changed.emptied |= changed.peers.is_empty() && !file.peers.is_empty();
-        changed.copy = changed.copy.filter(|_| changed.peers.is_empty());
+        changed.copy = if changed.peers.is_empty() { changed.copy } else { None };
         changed.urls.retain(|name, _| changed.peers.get(name).is_some_and(|peer| !peer.removed));
         changed.write(&self.dir).map_err(|error| forgetful(error.to_string()))?;
         *file = changed;

@@ -36,7 +36,9 @@ impl KnownPeers {
         self.store_or_keep("the addresses", |file| {
             // A clone that first ran with the addresses of the original has taken its own peers for copies.
             let is_new = |name: &str| addrs.get(name).is_some_and(|new| new.is_redirected(file.addrs.get(name)));
-            file.peers.iter_mut().filter(|(name, _)| is_new(name)).for_each(|(_, peer)| peer.copies.clear());
+            for (_, peer) in file.peers.iter_mut().filter(|(name, _)| is_new(name)) {
+                peer.copies.clear();
+            }
             file.addrs.clone_from(&addrs);
         });
     }

@@ -95,7 +95,7 @@ impl PeerRejected {
             }
             Self::Emptied { me, peer, cluster } => format!(
                 "{peer} has a new, empty data directory, and {me} has data{}. Keep the data directory of {me}, and {}",
-                cluster.map(|cluster| format!(" of cluster {cluster}")).unwrap_or_default(),
+                cluster.map_or_default(|cluster| format!(" of cluster {cluster}")),
                 names.lost_directory()
             ),
             Self::OtherPast { me, peer, start } => format!(

@@ -1,6 +1,6 @@
 //! Tests of how a node stores, accepts and rejects peers.
 
-use std::fs;
+use std::{assert_matches, fs};
 
 use super::*;
 use crate::identity::boot_history::Boot;
@@ -46,7 +46,7 @@ fn peer_is_rejected_if_its_data_directory_changes() {
     let again = open(dir.path());
     again.meet("n2", &hello(None, 7), ANY).unwrap();
     let error = again.meet("n2", &hello(None, 8), ANY).unwrap_err();
-    assert!(matches!(error, PeerRejected::OtherIncarnation { .. }));
+    assert_matches!(error, PeerRejected::OtherIncarnation { .. });
     assert!(
         again.may_take_name("n2", RandomId(7))
             && !again.may_take_name("n2", RandomId(8))
@@ -68,7 +68,7 @@ fn peer_is_rejected_if_it_runs_on_copied_directory() {
     for copy in &copies {
         for member in [ANY, None] {
             let error = known.meet("n2", copy, member).unwrap_err();
-            assert!(matches!(error, PeerRejected::OtherPast { start: 4, .. }), "{error}");
+            assert_matches!(error, PeerRejected::OtherPast { start: 4, .. }, "{error}");
             assert!(error.to_string().contains("Stop this copy"), "{error}");
         }
     }
@@ -86,11 +86,11 @@ fn old_peers_file_is_upgraded_when_peer_connects() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("peers.json");
     fs::write(&file, r#"{"format":1,"cluster":null,"peers":{"n2":{"incarnation":"0000000000000007"}}}"#).unwrap();
-    assert!(matches!(open(dir.path()).meet("n2", &hello(None, 8), ANY), Err(PeerRejected::OtherIncarnation { .. })));
+    assert_matches!(open(dir.path()).meet("n2", &hello(None, 8), ANY), Err(PeerRejected::OtherIncarnation { .. }));
     open(dir.path()).meet("n2", &hello(None, 7), ANY).unwrap();
     assert!(fs::read_to_string(&file).unwrap().starts_with(r#"{"format":2,"#));
     let copy = Hello { starts: starts(1, &[2]), ..hello(None, 7) };
-    assert!(matches!(open(dir.path()).meet("n2", &copy, ANY), Err(PeerRejected::OtherPast { .. })));
+    assert_matches!(open(dir.path()).meet("n2", &copy, ANY), Err(PeerRejected::OtherPast { .. }));
 }
 
 #[test]
@@ -100,10 +100,10 @@ fn new_node_can_reuse_name_of_removed_node() {
     known.meet("n2", &hello(Some(99), 7), ANY).unwrap();
     known.set_members(&BTreeMap::from([("n1", true), ("n3", true)])).unwrap();
     let known = open(dir.path());
-    assert!(matches!(known.meet("n2", &hello(Some(99), 7), None), Err(PeerRejected::Removed { .. })));
+    assert_matches!(known.meet("n2", &hello(Some(99), 7), None), Err(PeerRejected::Removed { .. }));
     known.set_members(&BTreeMap::from([("n1", true), ("n2", false), ("n3", true)])).unwrap();
     known.meet("n2", &hello(None, 8), ANY).expect("added again, with an empty directory");
-    assert!(matches!(known.meet("n2", &hello(Some(99), 7), ANY), Err(PeerRejected::OtherIncarnation { .. })));
+    assert_matches!(known.meet("n2", &hello(Some(99), 7), ANY), Err(PeerRejected::OtherIncarnation { .. }));
 }
 
 /// A node must remember a peer even before the peer appears in its configuration. Otherwise it would not notice if the peer lost its data.
@@ -116,10 +116,10 @@ fn peer_identity_is_stored_at_first_contact() {
     known.meet("n2", &hello(Some(99), 7), None).expect("an older configuration does not remove it");
     known.set_members(&BTreeMap::from([("n1", false), ("n2", true), ("n3", true)])).unwrap();
     let known = open(dir.path());
-    assert!(matches!(known.meet("n2", &hello(None, 8), ANY), Err(PeerRejected::OtherIncarnation { .. })));
+    assert_matches!(known.meet("n2", &hello(None, 8), ANY), Err(PeerRejected::OtherIncarnation { .. }));
     known.meet("n2", &hello(Some(99), 7), ANY).unwrap();
     known.set_members(&BTreeMap::from([("n1", true), ("n3", true)])).unwrap();
-    assert!(matches!(known.meet("n2", &hello(Some(99), 7), None), Err(PeerRejected::Removed { .. })));
+    assert_matches!(known.meet("n2", &hello(Some(99), 7), None), Err(PeerRejected::Removed { .. }));
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn member_is_accepted_again_if_its_removal_is_rolled_back() {
     known.meet("n2", &hello(None, 7), ANY).unwrap();
     known.set_members(&BTreeMap::from([("n1", true)])).unwrap();
     known.set_members(&BTreeMap::from([("n1", true), ("n2", true)])).unwrap();
-    assert!(matches!(known.meet("n2", &hello(None, 8), ANY), Err(PeerRejected::OtherIncarnation { .. })));
+    assert_matches!(known.meet("n2", &hello(None, 8), ANY), Err(PeerRejected::OtherIncarnation { .. }));
     known.meet("n2", &hello(None, 7), ANY).unwrap();
 }
 
@@ -139,9 +139,9 @@ fn cluster_configuration_overrides_stored_peer_identity() {
     known.meet("n2", &hello(None, 7), ANY).unwrap();
     let member = MemberAddr::of("127.0.0.1:1#0000000000000008");
     assert_eq!((member.addr.as_str(), member.incarnation), ("127.0.0.1:1", Some(RandomId(8))));
-    assert!(matches!(known.meet("n2", &hello(None, 7), Some(&member)), Err(PeerRejected::OtherIncarnation { .. })));
+    assert_matches!(known.meet("n2", &hello(None, 7), Some(&member)), Err(PeerRejected::OtherIncarnation { .. }));
     known.meet("n2", &hello(None, 8), Some(&member)).unwrap();
-    assert!(matches!(known.meet("n2", &hello(None, 7), ANY), Err(PeerRejected::OtherIncarnation { .. })));
+    assert_matches!(known.meet("n2", &hello(None, 7), ANY), Err(PeerRejected::OtherIncarnation { .. }));
     for text in ["", "127.0.0.1:1", "a:1#b", "127.0.0.1:1#0000000000000008"] {
         assert_eq!(MemberAddr::of(text).to_string(), text);
     }
@@ -150,13 +150,13 @@ fn cluster_configuration_overrides_stored_peer_identity() {
 #[test]
 fn unknown_node_is_accepted_only_with_matching_cluster_id() {
     let (dir, known) = new_node();
-    assert!(matches!(known.meet("n4", &hello(None, 7), None), Err(PeerRejected::NotAMember { .. })));
-    assert!(matches!(known.meet("n4", &hello(Some(99), 7), None), Err(PeerRejected::NotAMember { .. })));
+    assert_matches!(known.meet("n4", &hello(None, 7), None), Err(PeerRejected::NotAMember { .. }));
+    assert_matches!(known.meet("n4", &hello(Some(99), 7), None), Err(PeerRejected::NotAMember { .. }));
     known.set_cluster(RandomId(99)).unwrap();
-    assert!(matches!(known.meet("n4", &hello(None, 7), None), Err(PeerRejected::NotAMember { .. })));
-    assert!(matches!(known.meet("n4", &hello(Some(98), 7), ANY), Err(PeerRejected::OtherCluster { .. })));
+    assert_matches!(known.meet("n4", &hello(None, 7), None), Err(PeerRejected::NotAMember { .. }));
+    assert_matches!(known.meet("n4", &hello(Some(98), 7), ANY), Err(PeerRejected::OtherCluster { .. }));
     known.meet("n4", &hello(Some(99), 7), None).unwrap();
-    assert!(matches!(known.set_cluster(RandomId(98)), Err(PeerRejected::OtherCluster { .. })));
+    assert_matches!(known.set_cluster(RandomId(98)), Err(PeerRejected::OtherCluster { .. }));
     assert_eq!(open(dir.path()).hello("n5", None), hello(Some(99), OWN_INCARNATION.0));
 }
 
@@ -164,7 +164,7 @@ fn unknown_node_is_accepted_only_with_matching_cluster_id() {
 fn peer_is_rejected_if_its_identity_cannot_be_stored() {
     let (dir, known) = new_node();
     fs::create_dir(dir.path().join("peers.json.tmp")).unwrap(); // makes the write fail
-    assert!(matches!(known.meet("n2", &hello(None, 7), ANY), Err(PeerRejected::Forgetful { .. })));
+    assert_matches!(known.meet("n2", &hello(None, 7), ANY), Err(PeerRejected::Forgetful { .. }));
     fs::remove_dir(dir.path().join("peers.json.tmp")).unwrap();
     known.meet("n2", &hello(None, 8), ANY).expect("nobody remembers the first");
 }
@@ -174,10 +174,10 @@ fn newer_or_damaged_peers_file_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("peers.json");
     fs::write(&file, r#"{"format":3,"whatever":"it holds"}"#).unwrap();
-    assert!(matches!(try_open(dir.path()), Err(DataDirError::Newer { path, format: 3, .. }) if path == file));
+    assert_matches!(try_open(dir.path()), Err(DataDirError::Newer { path, format: 3, .. }) if path == file);
     for damaged in ["", "{", r#"{"format":1,"cluster":"12","peers":{}}"#] {
         fs::write(&file, damaged).unwrap();
-        assert!(matches!(try_open(dir.path()), Err(DataDirError::Damaged { .. })), "{damaged}");
+        assert_matches!(try_open(dir.path()), Err(DataDirError::Damaged { .. }), "{damaged}");
     }
 }
 
@@ -228,7 +228,7 @@ fn new_node_starts_after_all_peers_confirm_its_identity() {
     assert!(!known.is_new(), "it has begun for ever");
     for (peer, incarnation) in [("n2", 17), ("n3", 18)] {
         let error = receive_hello(&known, peer, &new_node_hello(incarnation, None)).unwrap_err();
-        assert!(matches!(error, PeerRejected::Emptied { .. }), "{error}");
+        assert_matches!(error, PeerRejected::Emptied { .. }, "{error}");
         let expected = format!(
             "{peer} has a new, empty data directory, and n1 has data. Keep the data directory of n1, and see docs/recovery.md, 'A \
              lost data directory'"
@@ -272,7 +272,7 @@ fn peer_that_missed_cluster_start_can_join_later() {
     let known = waiting(dir.path(), false);
     assert!(!known.is_new());
     receive_hello(&known, "n3", &new_node_hello(8, None)).expect("it is awaited");
-    assert!(matches!(receive_hello(&known, "n3", &new_node_hello(9, None)), Err(PeerRejected::Emptied { .. })));
+    assert_matches!(receive_hello(&known, "n3", &new_node_hello(9, None)), Err(PeerRejected::Emptied { .. }));
     assert!(matches!(
         receive_hello(&waiting(dir.path(), false), "n3", &new_node_hello(9, None)),
         Err(PeerRejected::Emptied { .. })
@@ -283,7 +283,8 @@ fn peer_that_missed_cluster_start_can_join_later() {
 /// peer must not mistake the node's data directory for an outdated copy.
 #[test]
 fn peer_is_accepted_after_hundreds_of_restarts() {
-    let (dir, mine) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let mine = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     let first = starts(1, &[1]);
     known.meet("n2", &Hello { starts: first, ..hello(None, 7) }, ANY).unwrap();
@@ -293,7 +294,7 @@ fn peer_is_accepted_after_hundreds_of_restarts() {
     }
     let n2 = KnownPeers::open(mine.path(), "n2", RandomId(7), latest.unwrap()).unwrap();
     let unasked = n2.hello("n1", None);
-    assert!(matches!(known.meet("n2", &unasked, ANY), Err(PeerRejected::OtherPast { start: 1, .. })));
+    assert_matches!(known.meet("n2", &unasked, ANY), Err(PeerRejected::OtherPast { start: 1, .. }));
     let boot_to_prove = n2.boot_to_prove(&known.hello("n2", None));
     assert_eq!(boot_to_prove, Some(1));
     let copy = Hello { proof: Some(Boot { number: 1, id: RandomId(5) }), ..unasked };
@@ -346,13 +347,14 @@ fn elector_accepts_empty_directory_only_from_listed_address() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path()).with_membership(Membership::Fixed);
     let meet = |hello: &Hello| known.meet("n2", hello, Some(&MemberAddr::of("a:1")));
-    let (old, empty) = (hello(None, 2), Hello { has_begun: false, ..hello(None, 3) });
+    let old = hello(None, 2);
+    let empty = Hello { has_begun: false, ..hello(None, 3) };
     meet(&old).unwrap();
     known.record_voter("n2").unwrap();
-    assert!(matches!(meet(&empty), Err(PeerRejected::Emptied { .. })));
+    assert_matches!(meet(&empty), Err(PeerRejected::Emptied { .. }));
     known.record_dialled("n2", &empty);
     meet(&empty).unwrap();
-    assert!(matches!(meet(&old), Err(PeerRejected::OtherIncarnation { .. })));
+    assert_matches!(meet(&old), Err(PeerRejected::OtherIncarnation { .. }));
     known.assume_voter("n2").unwrap();
     assert!(known.has_lost_votes("n2"));
     known.record_voter("n2").unwrap();

@@ -167,13 +167,17 @@ fn items(sequence: &[u8]) -> Option<Vec<&[u8]>> {
 }
 
 fn items_of(tag: u8, value: &[u8]) -> Option<Vec<&[u8]>> {
-    let mut reader = SliceReader::new(content(value).filter(|_| value[0] == tag)?).ok()?;
+    if value.first() != Some(&tag) {
+        return None;
+    }
+    let mut reader = SliceReader::new(content(value)?).ok()?;
     std::iter::from_fn(|| (!reader.is_finished()).then(|| reader.tlv_bytes().ok())).collect()
 }
 
 /// Like webpki, it takes at most 64 KiB.
 fn encode(tag: u8, parts: &[&[u8]]) -> Option<Vec<u8>> {
-    let (content, mut buffer) = (parts.concat(), [0; 3]);
+    let content = parts.concat();
+    let mut buffer = [0; 3];
     let length = Length::from(u16::try_from(content.len()).ok()?).encode_to_slice(&mut buffer).ok()?;
     Some([&[tag], length, &content].concat())
 }
@@ -209,7 +213,8 @@ mod tests {
     /// Returns a certificate from 1999 until 2050 that has only names.
     fn certificate(constraints: &[u8]) -> Vec<u8> {
         let sequence = |parts: &[&[u8]]| encode(SEQUENCE, parts).unwrap();
-        let (empty, validity) = (sequence(&[]), sequence(&[b"\x17\x0d991231235959Z", b"\x18\x0f20500101000000Z"]));
+        let empty = sequence(&[]);
+        let validity = sequence(&[b"\x17\x0d991231235959Z", b"\x18\x0f20500101000000Z"]);
         let extension = |id, value| sequence(&[id, &encode(4, &[&sequence(&[value])]).unwrap()]);
         let names = extension(ALTERNATIVE_NAMES, b"\x82\x01h\x81\x01m\x87\x04\x7f\0\0\x01".as_slice());
         let extensions =
@@ -248,7 +253,9 @@ mod tests {
         let whole = certificate(TRUE);
         for at in 0..whole.len() {
             assert!(Certificate::parse(&whole[..at]).is_err());
-            (0..=u8::MAX).for_each(|byte| fuzz(&[&whole[..at], &[byte], &whole[at + 1..]].concat()));
+            for byte in 0..=u8::MAX {
+                fuzz(&[&whole[..at], &[byte], &whole[at + 1..]].concat());
+            }
         }
     }
 }

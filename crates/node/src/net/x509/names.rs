@@ -40,7 +40,7 @@ fn has_host(leaf: &Certificate, host: &str) -> bool {
 
 /// A `*` as the first label of `name` stands for one label of `host`.
 pub(super) fn covers(name: &str, host: &str) -> bool {
-    let host = host.strip_suffix('.').unwrap_or(host);
+    let host = host.trim_suffix('.');
     match name.strip_prefix("*.").zip(host.split_once('.')) {
         Some((domain, (label, rest))) => !label.is_empty() && domain.eq_ignore_ascii_case(rest),
         None => name.eq_ignore_ascii_case(host),

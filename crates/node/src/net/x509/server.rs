@@ -1,6 +1,5 @@
 //! The operator's certificate and CAs for the clients or the peers of a node. The settings follow their files.
 
-use netbelt_os::lock::Mutex;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
@@ -9,6 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use netbelt_base::threads;
 use netbelt_client::tls::ciphers::Suites;
 use netbelt_client::tls::{self, Certified, Keyring, ServerConfigs};
+use netbelt_os::lock::Mutex;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -97,7 +97,8 @@ impl Certificates {
     }
 
     fn start(paths: Paths, rules: Rules) -> Result<Arc<Self>, FileError> {
-        let (contents, chain) = (paths.read()?, paths.chain.clone());
+        let contents = paths.read()?;
+        let chain = paths.chain.clone();
         let certificates = Arc::new(Self(Mutex::new(Current::new(&contents, rules)?)));
         let followed = Arc::downgrade(&certificates);
         // A read can block on a network disk.
@@ -151,7 +152,8 @@ impl Certificates {
 impl Certified for Certificates {
     fn config(&self) -> Arc<ClientConfig> {
         let loaded = self.current().loaded;
-        let (suites, names) = (&loaded.rules.suites, loaded.rules.peers.clone().unwrap_or_default());
+        let suites = &loaded.rules.suites;
+        let names = loaded.rules.peers.clone().unwrap_or_default();
         Arc::new(client::for_peers(Arc::clone(&loaded.authorities), Arc::clone(&loaded.identity), suites, names))
     }
 
@@ -170,7 +172,9 @@ fn explain(error: rustls::Error) -> Option<String> {
 
 /// A change applies when two reads in a row agree, because a renewal writes several files.
 fn follow(certificates: &Weak<Certificates>, paths: &Paths, first: Contents) {
-    let (mut applied, mut previous, mut logged) = (Ok(first.clone()), Ok(first), Vec::new());
+    let mut applied = Ok(first.clone());
+    let mut previous = Ok(first);
+    let mut logged = Vec::new();
     while let Some(certificates) = certificates.upgrade() {
         let contents = paths.read();
         if contents == previous && contents != applied {
@@ -188,7 +192,8 @@ fn follow(certificates: &Weak<Certificates>, paths: &Paths, first: Contents) {
         for warning in warnings.iter().filter(|warning| !logged.contains(*warning)) {
             tracing::error!("{warning}");
         }
-        (previous, logged) = (contents, warnings);
+        previous = contents;
+        logged = warnings;
         #[expect(clippy::disallowed_methods, reason = "the files are polled")]
         std::thread::sleep(CHECK_INTERVAL);
     }
@@ -248,7 +253,8 @@ struct Loaded {
 impl Loaded {
     /// Returns the error with which a peer with the same CAs would reject this node.
     fn own_rejection(&self) -> Option<rustls::Error> {
-        let (_, intermediates) = self.identity.cert.split_first().filter(|_| self.rules.peers.is_some())?;
+        let (_, intermediates) = self.identity.cert.split_first()?;
+        self.rules.peers.as_ref()?;
         self.verify_chain(&self.leaf, intermediates, UnixTime::now()).err().map(Into::into)
     }
 
@@ -302,7 +308,9 @@ impl ClientCertVerifier for Loaded {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        if let Some(keys) = self.rules.keys.as_ref().filter(|_| tls::issuer_name(leaf).is_some()) {
+        if let Some(keys) = self.rules.keys.as_ref()
+            && tls::issuer_name(leaf).is_some()
+        {
             return keys.verifier().verify_client_cert(leaf, intermediates, now);
         }
         let leaf = Certificate::parse(leaf)?;

@@ -17,7 +17,8 @@ pub(super) struct Validity {
 impl Validity {
     /// Returns the predicate of a warning about the certificate.
     pub(super) fn problem(self, now: SystemTime) -> Option<String> {
-        let (start, end) = (format_rfc3339_seconds(self.start), format_rfc3339_seconds(self.end));
+        let start = format_rfc3339_seconds(self.start);
+        let end = format_rfc3339_seconds(self.end);
         let notice = MAX_NOTICE.min(self.end.duration_since(self.start).unwrap_or_default() / NOTICE_DIVISOR);
         match self.end.duration_since(now) {
             Err(_) => Some(format!("has expired at {end}. Renew it")),

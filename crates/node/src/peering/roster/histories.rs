@@ -1,6 +1,7 @@
 //! Lets nodes compare their pasts before they open links. The answer to a name query has the header `netbelt-past`, with JSON.
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
+use netbelt_wire::node_id::NodeId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -8,7 +9,6 @@ use super::{Roster, RosterProtocol, SETTINGS};
 use crate::net::advertise::ServerAddress;
 use crate::net::header::parse_header;
 use crate::peering::upgrade::{self, DialError};
-use netbelt_wire::node_id::NodeId;
 
 const PAST: HeaderName = HeaderName::from_static("netbelt-past");
 

@@ -14,7 +14,6 @@
 //! this node's own name, `netbelt-boot` shows whether the address leads to this process or to another one. If peers are given by address
 //! only, the settings that must match include the number of nodes. They also include all node names, once both sides know them.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 use std::sync::atomic::AtomicU64;
@@ -24,6 +23,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
+use netbelt_os::lock::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -33,6 +33,9 @@ mod one_way;
 mod protocol;
 mod reports;
 mod settings;
+
+use netbelt_client::tls::Keyring;
+use netbelt_wire::node_id::NodeId;
 
 pub(crate) use self::histories::Heard;
 pub use self::protocol::RosterProtocol;
@@ -55,8 +58,6 @@ use crate::net::link::{Connection, Outbox};
 use crate::net::links::Links;
 use crate::net::peer_addrs::PeerAddrs;
 use crate::reply::{Reply, error, json};
-use netbelt_client::tls::Keyring;
-use netbelt_wire::node_id::NodeId;
 
 /// How long a node waits before it fails, if peers report that its name is in use. After a restart, the peers may still see the connection
 /// of the node's old process. The value is the peers' connection timeout (`PEER_STALL`) plus time to reconnect.
@@ -199,7 +200,10 @@ impl<S: RosterProtocol> Roster<S> {
 
     /// Like [`Roster::cluster_of`], but returns `Some(None)` if the peer responds and has no id.
     pub(crate) async fn query_cluster(&self, peer: NodeId, own_addr: &ServerAddress) -> Option<Option<ClusterInfo>> {
-        let addr = self.peers().remove(&peer).filter(|_| !self.view.borrow().addrs.is_cut(peer))?;
+        let addr = self.peers().remove(&peer)?;
+        if self.view.borrow().addrs.is_cut(peer) {
+            return None;
+        }
         let from = (self.id, own_addr, self.keyring.as_deref());
         let (_, headers) = upgrade::query_name(&addr, S::PROTOCOL, from).await.ok()?;
         Some(parse_header(&headers, &CLUSTER))
@@ -210,13 +214,16 @@ impl<S: RosterProtocol> Roster<S> {
     pub async fn ask_names(&self, own_addr: &ServerAddress) -> Vec<(String, NameLookup)> {
         let mut queries = JoinSet::new();
         for addr in self.unnamed().into_keys() {
-            let (id, own_addr, keys) = (self.id, own_addr.clone(), self.keyring.clone());
+            let id = self.id;
+            let own_addr = own_addr.clone();
+            let keys = self.keyring.clone();
             queries.spawn(async move {
                 (upgrade::query_name(&addr, S::PROTOCOL, (id, &own_addr, keys.as_deref())).await, addr)
             });
         }
         let mut names: BTreeSet<_> = self.view.borrow().peers.keys().copied().collect();
-        let (mut lookups, mut answers) = (Vec::new(), queries.join_all().await);
+        let mut lookups = Vec::new();
+        let mut answers = queries.join_all().await;
         answers.sort_by(|(_, a), (_, b)| a.cmp(b));
         for (answer, addr) in answers {
             let lookup = match answer {
@@ -293,7 +300,9 @@ impl<S: RosterProtocol> Roster<S> {
             let names: BTreeMap<_, _> = to_dial.keys().map(|name| (S::peer(*name), *name)).collect();
             let wanted = to_dial.into_iter().map(|(name, addr)| (S::peer(name), addr)).collect();
             self.links.set(&wanted, |peer, addr: String, outbox: Arc<Outbox>| {
-                let (roster, own_addr, to) = (Arc::clone(&self), own_addr.clone(), names[&peer]);
+                let roster = Arc::clone(&self);
+                let own_addr = own_addr.clone();
+                let to = names[&peer];
                 async move {
                     let name = format!("{to} at {addr}");
                     let dial = |lane| dial(&addr, &roster, &own_addr, to, lane);
@@ -310,7 +319,8 @@ impl<S: RosterProtocol> Roster<S> {
     /// Returns the reason why this node must not start: a peer has other settings, or knows another node with this name.
     pub async fn may_start(&self, timeout: Duration) -> Result<(), String> {
         let mut views = self.view.subscribe();
-        let (start, mut deadline) = (Instant::now(), Instant::now() + timeout);
+        let start = Instant::now();
+        let mut deadline = Instant::now() + timeout;
         loop {
             let view = views.borrow_and_update().clone();
             let outcomes = &view.outcomes;
@@ -368,7 +378,7 @@ impl<S: RosterProtocol> Roster<S> {
     /// Returns the state of each peer whose name is known.
     pub fn reports(&self) -> BTreeMap<NodeId, PeerReport> {
         let links = self.links.states();
-        let known = self.known.as_ref().map(|known| (known.refusals(), known.turned_away())).unwrap_or_default();
+        let known = self.known.as_ref().map_or_default(|known| (known.refusals(), known.turned_away()));
         let state = self.state();
         let report = |(name, addr): (&NodeId, &String)| {
             let link = links.get(&S::peer(*name));
@@ -605,7 +615,8 @@ impl<S: RosterProtocol> Admission for Roster<S> {
                 None => not_started(HeaderMap::new()),
             });
         }
-        let (peers, unnamed) = (self.peers(), self.unnamed());
+        let peers = self.peers();
+        let unnamed = self.unnamed();
         if !peers.contains_key(&from) && !unnamed.is_empty() {
             let why = format!("{id} does not know {from} yet: it asks its peers for their names");
             return Err(self.not_ready(&why, HeaderMap::new()));

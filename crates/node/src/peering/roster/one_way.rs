@@ -52,7 +52,8 @@ impl<S: RosterProtocol> Roster<S> {
         (epoch, heartbeat): (Instant, Duration),
         own_addr: ServerAddress,
     ) -> Result<(), Stopped> {
-        let (mut reported, mut asked) = (BTreeSet::new(), BTreeSet::new());
+        let mut reported = BTreeSet::new();
+        let mut asked = BTreeSet::new();
         // A query may hang for longer than a ping is valid, so no round waits for the queries of an earlier one.
         let mut queries = JoinSet::<(NodeId, Option<Ping>)>::new();
         let mut rounds = tokio::time::interval(heartbeat / 2);
@@ -79,7 +80,9 @@ impl<S: RosterProtocol> Roster<S> {
             reported.retain(|name| overdue.contains(&S::peer(*name)));
             for (name, addr) in self.peers() {
                 if overdue.contains(&S::peer(name)) && self.links.is_up(S::peer(name)) && asked.insert(name) {
-                    let (id, own_addr, keys) = (self.id, own_addr.clone(), self.keyring.clone());
+                    let id = self.id;
+                    let own_addr = own_addr.clone();
+                    let keys = self.keyring.clone();
                     queries.spawn(async move {
                         let answer = upgrade::query_name(&addr, S::PROTOCOL, (id, &own_addr, keys.as_deref())).await;
                         (

@@ -2,8 +2,9 @@
 
 use std::fmt::Debug;
 
-use crate::peering::upgrade::PeerProtocol;
 use netbelt_wire::node_id::NodeId;
+
+use crate::peering::upgrade::PeerProtocol;
 
 /// A protocol between nodes that are configured with a fixed list of peers.
 pub trait RosterProtocol: Send + Sync + 'static {

@@ -5,20 +5,19 @@ use std::fs::File;
 use std::io::{self, Read, Seek};
 
 use hyper::body::{Buf, Bytes};
-
-use super::etcd_file::{Keys, Snapshot, SnapshotError, is_database};
-use super::progress::Progress;
-use super::upload::{Census, ENTRY_BYTES};
 use netbelt_client::{BackupError, BackupInfo, Download, Error};
-use netbelt_protocols::kv::backup;
 use netbelt_protocols::kv::exact_seed::ExactSeed;
 use netbelt_protocols::kv::leases::SavedLease;
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::seed::Seed;
-use netbelt_protocols::kv::snapshot;
 use netbelt_protocols::kv::staging::{self, Ranks};
+use netbelt_protocols::kv::{backup, snapshot};
 use netbelt_wire::backup::{Header, Part};
 use netbelt_wire::defaults::CHUNK_BYTES;
+
+use super::etcd_file::{Keys, Snapshot, SnapshotError, is_database};
+use super::progress::Progress;
+use super::upload::{Census, ENTRY_BYTES};
 
 type Cause = Box<dyn std::error::Error + Send + Sync>;
 
@@ -152,7 +151,8 @@ struct Indexed {
 
 impl Backup {
     pub fn new(name: String, file: File) -> Self {
-        let (frames, content) = (netbelt_wire::backup::Reader::default(), snapshot::Reader::default());
+        let frames = netbelt_wire::backup::Reader::default();
+        let content = snapshot::Reader::default();
         Self {
             name,
             file,
@@ -185,9 +185,12 @@ impl Backup {
     pub fn verify_with(&mut self, progress: Progress<'_>) -> Result<Contents, RestoreError> {
         let own = self.index(progress)?;
         self.rewind()?;
-        let (mut census, mut done, total) = (Census::default(), 0, self.file_bytes()?);
+        let mut census = Census::default();
+        let mut done = 0;
+        let total = self.file_bytes()?;
         let mut used_leases = BTreeSet::new();
-        let (mut part_lengths, mut part_bytes) = (Vec::new(), 0);
+        let mut part_lengths = Vec::new();
+        let mut part_bytes = 0;
         while let Some(Item { key, record }) = self.next_item()? {
             census.count(&key, &record);
             used_leases.extend(record.lease);
@@ -195,7 +198,9 @@ impl Backup {
             done += bytes as u64;
             progress("verifying", done, total);
             part_bytes += bytes;
-            if let Some(keys) = part_lengths.last_mut().filter(|_| part_bytes <= CHUNK_BYTES) {
+            if let Some(keys) = part_lengths.last_mut()
+                && part_bytes <= CHUNK_BYTES
+            {
                 *keys += 1;
             } else {
                 part_lengths.push(1);
@@ -244,7 +249,8 @@ impl Backup {
         self.warn_if(contents.may_be_stale);
         let memory = contents.memory();
         let Contents { header, leases, census, part_lengths, .. } = contents;
-        let (ranks, leases) = (Ranks::of(census.versions), leases.chunks(CHUNK_BYTES / ENTRY_BYTES));
+        let ranks = Ranks::of(census.versions);
+        let leases = leases.chunks(CHUNK_BYTES / ENTRY_BYTES);
         let seed = Seed::new(memory, ranks.highest(), (leases.len() + part_lengths.len()) as u64);
         let mut hasher = blake3::Hasher::new();
         hasher.update(&backup::Writer::begin(header).1);
@@ -281,7 +287,8 @@ impl Backup {
     ) -> Result<impl Iterator<Item = Result<Item, RestoreError>> + use<'_>, RestoreError> {
         self.warn_if(contents.may_be_stale);
         self.rewind()?;
-        let (latest, mut left) = (contents.header.version, contents.keys());
+        let latest = contents.header.version;
+        let mut left = contents.keys();
         Ok(std::iter::from_fn(move || match self.next_item().transpose() {
             Some(Ok(item)) if left > 0 && item.record.current.version <= latest => {
                 left -= 1;
@@ -301,7 +308,9 @@ impl Backup {
         self.frames = netbelt_wire::backup::Reader::default();
         self.content = snapshot::Reader::default();
         self.ready.clear();
-        self.indexed.iter_mut().for_each(|indexed| indexed.last.clear());
+        if let Some(indexed) = &mut self.indexed {
+            indexed.last.clear();
+        }
         self.file.rewind().map_err(|error| RestoreError::Read(self.name.clone(), error))
     }
 
@@ -309,7 +318,9 @@ impl Backup {
     pub(super) fn next_item(&mut self) -> Result<Option<Item>, RestoreError> {
         if let Some(Indexed { keys, last }) = &mut self.indexed {
             let item = keys.item_after(last);
-            item.iter().flatten().for_each(|item| last.clone_from(&item.key));
+            for item in item.iter().flatten() {
+                last.clone_from(&item.key);
+            }
             return item.map_err(|error| self.failure(error));
         }
         while self.ready.is_empty() {

@@ -11,14 +11,14 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use hyper::StatusCode;
+use netbelt_client::http::connection::ClientError;
+use netbelt_client::{Client, Error, Status};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::loader::Connection;
-use netbelt_client::http::connection::ClientError;
-use netbelt_client::{Client, Error, Status};
 
 #[derive(Clone, Debug)]
 pub struct Load {
@@ -107,7 +107,8 @@ impl Load {
         }
         let mut clients = JoinSet::new();
         for number in 0..self.clients {
-            let (value, rng) = ("x".repeat(self.value_bytes), ChaCha8Rng::seed_from_u64(number.into()));
+            let value = "x".repeat(self.value_bytes);
+            let rng = ChaCha8Rng::seed_from_u64(number.into());
             let one = BenchClient { load: self.clone(), value, rng, tally: Rc::clone(tally) };
             clients.spawn_local(one.run(client.clone(), nodes.clone(), number as usize));
         }
@@ -149,7 +150,8 @@ impl BenchClient {
     /// Sends requests until the node fails, and returns the reason. The end time of a request is the start time of the next, which saves a
     /// clock read.
     async fn send_requests(&mut self, connection: &mut Connection) -> String {
-        let (mut path, mut body) = (String::new(), String::new());
+        let mut path = String::new();
+        let mut body = String::new();
         let mut started = Instant::now();
         loop {
             let key = self.rng.next_u64() % u64::from(self.load.keys);

@@ -16,8 +16,11 @@ pub(super) async fn check(client: &Client, backup: &mut Backup, memory: u64, lim
         return Ok(());
     }
     backup.rewind()?;
-    let (mut saved, mut after, mut needed) = (backup.next_item()?, None, memory);
-    let (mut hidden, mut names) = (0, Vec::new());
+    let mut saved = backup.next_item()?;
+    let mut after = None;
+    let mut needed = memory;
+    let mut hidden = 0;
+    let mut names = Vec::new();
     loop {
         let page = client.page("", after.as_deref(), PAGE_KEYS, None).await?;
         for kept in page.items.iter().filter(|item| item.lease.is_some()) {

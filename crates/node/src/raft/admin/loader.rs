@@ -8,13 +8,13 @@ use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use netbelt_client::http::connection::{ClientError, MAX_ANSWER_BYTES, protocol, timed_out};
+use netbelt_client::http::dial::{self, ClientStream, Dialled};
+use netbelt_client::tls::Keyring;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, Sleep};
 
 use crate::http::exchange::request::MAX_HEADER_BYTES;
-use netbelt_client::http::connection::{ClientError, MAX_ANSWER_BYTES, protocol, timed_out};
-use netbelt_client::http::dial::{self, ClientStream, Dialled};
-use netbelt_client::tls::Keyring;
 
 #[derive(Debug)]
 pub struct Connection {
@@ -67,7 +67,7 @@ impl Connection {
     ) -> Result<Self, ClientError> {
         let failed = |source| ClientError::Connect { addr: addr.to_owned(), source };
         let Dialled { stream, host, authorization, .. } = dial::as_client(addr, keys).await.map_err(failed)?;
-        let authorization = authorization.map(|value| format!("authorization: {value}\r\n")).unwrap_or_default();
+        let authorization = authorization.map_or_default(|value| format!("authorization: {value}\r\n"));
         let headers = format!("host: {host}\r\n{authorization}");
         let wire = Socket { stream, headers, request: Vec::new(), response: BytesMut::with_capacity(4 << 10) };
         Ok(Self { addr: addr.to_owned(), server, wire, timeout, timer: Box::pin(tokio::time::sleep(timeout)) })
@@ -97,7 +97,8 @@ impl Connection {
         now: Instant,
     ) -> Result<Response<'_>, ClientError> {
         let Self { addr, server, wire, timeout, timer } = self;
-        let (Socket { request, headers, .. }, deadline) = (&mut *wire, now + *timeout);
+        let Socket { request, headers, .. } = &mut *wire;
+        let deadline = now + *timeout;
         request.clear();
         let _ = write!(request, "{method} {path} HTTP/1.1\r\n{headers}"); // writing to a `Vec` cannot fail
         if let Some(body) = body {
@@ -186,6 +187,8 @@ fn parse(bytes: &[u8]) -> Result<Option<Head>, String> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use tokio::net::TcpListener;
 
     use super::*;
@@ -244,7 +247,7 @@ mod tests {
         let timeout = Duration::from_millis(50);
         let mut connection = connect_to_stub(&["HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhalf"], timeout).await;
         let error = connection.get("/", Instant::now()).await.unwrap_err();
-        assert!(matches!(error, ClientError::TimedOut { .. }), "{error}");
+        assert_matches!(error, ClientError::TimedOut { .. }, "{error}");
         assert!(started.elapsed() >= timeout && started.elapsed() < TIMEOUT);
     }
 

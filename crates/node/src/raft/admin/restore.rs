@@ -6,16 +6,17 @@ use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::backup::{Backup, Contents, RestoreError};
-use super::kept;
-use super::upload::{Refused, Upload};
-use crate::bulk::writers::{OnDone, leader_first};
 use netbelt_base::escape::escaped_bytes;
 use netbelt_base::helpers::unix_time;
 use netbelt_base::threads;
 use netbelt_client::Client;
 use netbelt_protocols::kv::staging::{Scope, Summary};
 use netbelt_wire::versions::skip_target;
+
+use super::backup::{Backup, Contents, RestoreError};
+use super::kept;
+use super::upload::{Refused, Upload};
+use crate::bulk::writers::{OnDone, leader_first};
 
 /// The settings of [`restore_backup`].
 #[derive(Clone, Debug, Default)]

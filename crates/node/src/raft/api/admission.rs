@@ -12,8 +12,7 @@ use super::node::RaftApi;
 use super::status::NodeInfo;
 use crate::net::header::parse_header;
 use crate::peering::hello::{ClientAddrs, hello_in, introduce};
-use crate::peering::peers;
-use crate::peering::upgrade;
+use crate::peering::{peers, upgrade};
 use crate::raft::membership::copies;
 use crate::raft::membership::endpoint::QUESTION;
 use crate::raft::membership::peers::FORWARDED;
@@ -24,7 +23,8 @@ use crate::reply::{Refusal, Reply, json};
 const PATIENCE: Duration = Duration::from_secs(1);
 
 pub(super) async fn answer(node: &RaftApi<impl Served>, request: Request<Incoming>) -> Result<Reply, Refusal> {
-    let (NodeInfo { members, settings, .. }, headers) = (&node.info, request.headers());
+    let NodeInfo { members, settings, .. } = &node.info;
+    let headers = request.headers();
     let accept = |request| peers::accept(request, &node.endpoint, &node.peer_streams, &node.machine.handle);
     let Some(from) = upgrade::dialler(&request) else { return Ok(accept(request)) };
     let is_for_this =
@@ -42,7 +42,8 @@ pub(super) async fn answer(node: &RaftApi<impl Served>, request: Request<Incomin
         check_for_copy(node, from, headers).await?;
     }
     let client_addrs = ClientAddrs::in_headers(headers);
-    let (is_main, dialled) = (!peers::is_urgent(headers), parse_header::<String>(headers, &HOST));
+    let is_main = !peers::is_urgent(headers);
+    let dialled = parse_header::<String>(headers, &HOST);
     let mut reply = accept(request);
     members.beginning().introduce(reply.headers_mut());
     // A founder may have received its peers' calls without having dialled them.

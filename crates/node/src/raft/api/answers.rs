@@ -1,14 +1,14 @@
 //! Converts the Raft machine's errors into HTTP error responses.
 
 use hyper::StatusCode;
+use netbelt_protocols::kv::request::{Rejection, Reply};
+use netbelt_protocols::raft;
+use netbelt_protocols::replicated::{Answer, RequestError};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::limits::budget::Budget;
 use crate::reply::{self, Refusal, json_within};
-use netbelt_protocols::kv::request::{Rejection, Reply};
-use netbelt_protocols::raft;
-use netbelt_protocols::replicated::{Answer, RequestError};
 
 /// The state machine's response to a request.
 pub(super) type RequestResult<R> = Result<Answer<R>, RequestError>;

@@ -11,14 +11,7 @@ use std::time::Duration;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_DISPOSITION, HeaderValue};
-use tokio::sync::{mpsc, oneshot};
-
-use super::etcd_backup::Plan;
-use super::node::is_stale;
-use super::store::{StoreApi, no_data_error};
-use crate::http::exchange::request::Parameters;
-use crate::http::exchange::transfers::{PART_BYTES, Part, Slot};
-use crate::reply::{BrokenOff, Refusal, Reply};
+use netbelt_client::http::{LAST, THROUGH};
 use netbelt_protocols::kv::backup::Writer;
 use netbelt_protocols::kv::request::Reply as StoreReply;
 use netbelt_protocols::kv::view::ViewId;
@@ -27,8 +20,14 @@ use netbelt_protocols::raft::Index;
 use netbelt_protocols::replicated::{Answer, Application, Ask, OpenedView, RequestError};
 use netbelt_wire::backup::Header;
 use netbelt_wire::defaults::{CHUNK_BYTES, REQUEST_TIMEOUT};
+use tokio::sync::{mpsc, oneshot};
 
-use netbelt_client::http::{LAST, THROUGH};
+use super::etcd_backup::Plan;
+use super::node::is_stale;
+use super::store::{StoreApi, no_data_error};
+use crate::http::exchange::request::Parameters;
+use crate::http::exchange::transfers::{PART_BYTES, Part, Slot};
+use crate::reply::{BrokenOff, Refusal, Reply};
 
 /// Handles `GET /snapshot`.
 pub(super) async fn start(node: &Arc<StoreApi>, request: &Request<Incoming>) -> Result<Reply, Refusal> {
@@ -118,7 +117,8 @@ async fn request(node: &StoreApi, ask: Ask<KeyValue>, timeout: Duration) -> Resu
 fn answer_while_halted(machine: &mut StoreNode, ask: &Ask<KeyValue>) -> Option<Answer<StoreReply>> {
     machine.finish_applying();
     let raft = machine.raft();
-    let (through, last) = (raft.last_applied(), raft.log().last().index);
+    let through = raft.last_applied();
+    let last = raft.log().last().index;
     let is_alone = raft.configuration().voters().eq([raft.config().id]);
     let is_current = is_alone
         && raft.leader().is_some()
@@ -127,7 +127,8 @@ fn answer_while_halted(machine: &mut StoreNode, ask: &Ask<KeyValue>) -> Option<A
     match *ask {
         Ask::OpenView if !is_current => None,
         Ask::OpenView | Ask::OpenStaleView => {
-            let (version, cluster) = (state.version(), state.cluster());
+            let version = state.version();
+            let cluster = state.cluster();
             let id = if is_current { state.open_backup() } else { state.open_stale_backup() }?;
             Some(Answer::View(OpenedView { id, version, cluster, through, last }))
         }

@@ -7,6 +7,11 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_base::threads;
+use netbelt_protocols::kv::record::Item;
+use netbelt_protocols::kv::snapshot::Reader;
+use netbelt_protocols::kv::view::{Outline, ViewId};
+use netbelt_wire::backup::Header;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
@@ -14,11 +19,6 @@ use super::store::StoreApi;
 use crate::http::exchange::transfers::{PART_BYTES, Part};
 use crate::limits::budget::Budget;
 use crate::raft::admin::etcd_file::lay_out;
-use netbelt_base::threads;
-use netbelt_protocols::kv::record::Item;
-use netbelt_protocols::kv::snapshot::Reader;
-use netbelt_protocols::kv::view::{Outline, ViewId};
-use netbelt_wire::backup::Header;
 
 /// The number of keys that are listed between two batches of the node.
 const SLICE: usize = 1024;
@@ -39,7 +39,8 @@ impl Plan {
     /// Returns `None` if the list does not fit, which needs more data than this node's memory allows by default.
     pub(super) async fn of(node: &StoreApi, view: ViewId) -> Option<Self> {
         let outline = node.machine.handle.inspect(move |machine| machine.application().outline(view)).await.ok()??;
-        let (memory, mut items) = (outline.keys * KEY_MEMORY + outline.leases * LEASE_MEMORY, Vec::new());
+        let memory = outline.keys * KEY_MEMORY + outline.leases * LEASE_MEMORY;
+        let mut items = Vec::new();
         if memory as u64 > Budget::of_process().data() || items.try_reserve_exact(outline.keys).is_err() {
             tracing::warn!(
                 "sending a backup in netbelt's format, because etcd's needs {memory} bytes of memory. Give the node more, or convert \

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::http::monitoring::feed::Feed;
-use crate::net::driver::Handle;
-use crate::raft::membership::Members;
 use netbelt_client::documents::{Name, NodeEvent, RoleEvent};
 use netbelt_protocols::raft::RoleName;
 use netbelt_protocols::replicated::{Application, Replicated};
 use netbelt_wire::node_id::NodeId;
+
+use crate::http::monitoring::feed::Feed;
+use crate::net::driver::Handle;
+use crate::raft::membership::Members;
 
 /// Interval at which the connections to the peers are checked. A lost leader is thus reported before the next election.
 const LINK_CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -44,7 +45,8 @@ async fn publish_links(id: NodeId, members: &Members, feed: &Feed) {
         let links = members.links().states().into_iter();
         let connected: BTreeSet<_> = links.filter_map(|(peer, link)| link.is_up.then_some(peer)).collect();
         for peer in connected.symmetric_difference(&published) {
-            let (is_up, peer) = (connected.contains(peer), Name::from(*peer));
+            let is_up = connected.contains(peer);
+            let peer = Name::from(*peer);
             feed.publish(id.as_str(), &if is_up { NodeEvent::PeerUp { peer } } else { NodeEvent::PeerDown { peer } });
         }
         published = connected;

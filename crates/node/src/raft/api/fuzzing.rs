@@ -3,6 +3,11 @@
 use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, HeaderMap, HeaderValue, IF_MATCH, ORIGIN};
 use hyper::{Method, Request, Version};
+use netbelt_client::http::IDEMPOTENCY_KEY;
+use netbelt_client::tls::Keyring;
+use netbelt_protocols::kv::entry::Entry;
+use netbelt_protocols::kv::{self, Condition, Operation, SessionRequest};
+use netbelt_wire::defaults::{MAX_LIST_LIMIT, MAX_REQUEST_TIMEOUT};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 
 use crate::http::access::gate::{self, Caller};
@@ -13,11 +18,6 @@ use crate::kv::keys::{Set, condition_of, key_in_path, limit_of, parse_set_body, 
 use crate::peering::hello::{hello_in, introduce};
 use crate::peering::upgrade;
 use crate::reply::Refusal;
-use netbelt_client::http::IDEMPOTENCY_KEY;
-use netbelt_client::tls::Keyring;
-use netbelt_protocols::kv::entry::Entry;
-use netbelt_protocols::kv::{self, Condition, Operation, SessionRequest};
-use netbelt_wire::defaults::{MAX_LIST_LIMIT, MAX_REQUEST_TIMEOUT};
 
 /// Passes the HTTP request in `bytes` to the parsers of all routes.
 ///

@@ -3,9 +3,13 @@
 use hyper::body::{Bytes, Incoming};
 use hyper::http::request::Parts;
 use hyper::{Request, StatusCode};
+use netbelt_protocols::kv::command::{EncodedRequest, Operation, Outcome, SessionRequest, Versioned};
+use netbelt_protocols::kv::leases::LeaseId;
+use netbelt_protocols::kv::request::{self as store, OpResult, Read};
+use netbelt_protocols::kv::txn::{Delete, Get, Op, Span, Txn};
+use netbelt_protocols::replicated::Ask;
 
-use super::answers::json_if_it_fits;
-use super::answers::{Accepted, rejection};
+use super::answers::{Accepted, json_if_it_fits, rejection};
 use super::node::is_stale;
 use super::store::{Call, StoreApi};
 use super::switch;
@@ -15,11 +19,6 @@ use crate::kv::keys::{Set, binary_key_in_path, condition_of, limit_of, parse_set
 use crate::raft::api::txn;
 use crate::raft::api::txn::TxnReply;
 use crate::reply::{Refusal, Reply, json};
-use netbelt_protocols::kv::command::{EncodedRequest, Operation, Outcome, SessionRequest, Versioned};
-use netbelt_protocols::kv::leases::LeaseId;
-use netbelt_protocols::kv::request::{self as store, OpResult, Read};
-use netbelt_protocols::kv::txn::{Delete, Get, Op, Span, Txn};
-use netbelt_protocols::replicated::Ask;
 
 /// Keeps the head of the request out of the future, except for its headers. These are freed just before those of the response are
 /// allocated, which is the allocator's fastest case.
@@ -28,7 +27,8 @@ pub(super) fn set(
     request: Request<Incoming>,
 ) -> Result<impl Future<Output = Result<Reply, Refusal>>, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
-    let (condition, call) = (condition_of(request.headers())?, Call::of(&parameters, request.headers())?);
+    let condition = condition_of(request.headers())?;
+    let call = Call::of(&parameters, request.headers())?;
     let (Parts { headers, .. }, body) = request.into_parts();
     Ok(async move {
         let (body, reservation) = node.memory.body(body).await?;

@@ -2,17 +2,16 @@
 
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
+use netbelt_protocols::kv::leases::LeaseId;
+use netbelt_protocols::kv::request::{self as store, LeaseInfo, Rejection};
 use serde::{Deserialize, Serialize};
 
-use super::answers::json_if_it_fits;
-use super::answers::{Accepted, rejection};
+use super::answers::{Accepted, json_if_it_fits, rejection};
 use super::store::{Call, StoreApi};
 use crate::http::exchange::request::{Parameters, from_json_like};
 use crate::kv::binary::Named;
 use crate::kv::keys::{lease_id, limit_of, ttl_of};
 use crate::reply::{Refusal, Reply, json};
-use netbelt_protocols::kv::leases::LeaseId;
-use netbelt_protocols::kv::request::{self as store, LeaseInfo, Rejection};
 
 pub(super) fn handles_path(path: &str) -> bool {
     path == "/leases" || path.starts_with("/leases/")
@@ -64,11 +63,12 @@ async fn show(node: &StoreApi, request: store::Request, call: Call) -> Result<Re
 }
 
 async fn list(node: &StoreApi, parameters: &Parameters<'_>, call: Call) -> Result<Reply, Refusal> {
-    let (after, limit) = (parameters.get("after").map(lease_id).transpose()?, limit_of(parameters)?);
+    let after = parameters.get("after").map(lease_id).transpose()?;
+    let limit = limit_of(parameters)?;
     let mut found = leases(node, store::Request::Leases { after, limit: limit as u64 + 1 }, call).await?;
     let more = found.len() > limit;
     found.truncate(limit);
-    let next = found.last().filter(|_| more).map(|lease| lease.id.to_string());
+    let next = if more { found.last().map(|lease| lease.id.to_string()) } else { None };
     let leases: Vec<_> = found.iter().map(|lease| LeaseJson::new(lease, false)).collect();
     Ok(json(StatusCode::OK, &serde_json::json!({ "leases": leases, "more": more, "next": next })))
 }

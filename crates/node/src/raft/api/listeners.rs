@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use netbelt_protocols::raft::RoleName;
+use netbelt_protocols::replicated::Event;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -9,8 +11,6 @@ use super::answers::RequestResult;
 use crate::http::exchange::pending::PendingRequests;
 use crate::http::monitoring::feed::Feed;
 use crate::raft::store::tally::Tally;
-use netbelt_protocols::raft::RoleName;
-use netbelt_protocols::replicated::Event;
 
 /// Forwards the state machine's events to pending requests and watchers. Cheap to clone.
 #[derive(Clone)]

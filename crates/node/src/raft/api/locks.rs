@@ -13,6 +13,15 @@ use std::time::Duration;
 
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, StatusCode};
+use netbelt_base::helpers::or_never;
+use netbelt_client::binary::with_bytes;
+use netbelt_protocols::kv::StoreNode;
+use netbelt_protocols::kv::leases::LeaseId;
+use netbelt_protocols::kv::lock::{self, MAX_NAME_BYTES, Place};
+use netbelt_protocols::kv::record::Item;
+use netbelt_protocols::kv::request::{OpResult, Rejection, Reply, Request as StoreRequest};
+use netbelt_protocols::kv::txn::{Compare, Delete, Get, Op, Relation, Span, Target, Txn};
+use netbelt_wire::defaults::{MAX_LIST_LIMIT, REQUEST_TIMEOUT};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
@@ -28,15 +37,6 @@ use crate::net::driver::Stopped;
 use crate::raft::store::lock_queues::OpenQueue;
 use crate::reply;
 use crate::reply::Refusal;
-use netbelt_base::helpers::or_never;
-use netbelt_client::binary::with_bytes;
-use netbelt_protocols::kv::StoreNode;
-use netbelt_protocols::kv::leases::LeaseId;
-use netbelt_protocols::kv::lock::{self, MAX_NAME_BYTES, Place};
-use netbelt_protocols::kv::record::Item;
-use netbelt_protocols::kv::request::{OpResult, Rejection, Reply, Request as StoreRequest};
-use netbelt_protocols::kv::txn::{Compare, Delete, Get, Op, Relation, Span, Target, Txn};
-use netbelt_wire::defaults::{MAX_LIST_LIMIT, REQUEST_TIMEOUT};
 
 /// The number of earlier keys that a look returns. A longer reply would have to wait for a turn among the wide requests.
 const LOOK_LIMIT: u64 = 100;
@@ -127,7 +127,8 @@ pub(in crate::raft) async fn acquire(
 /// Leaves the queue unless `lease` holds the lock, because its client may have repeated the request at another node.
 pub(in crate::raft) async fn stop_waiting(node: &StoreApi, name: &[u8], lease: LeaseId) -> Result<(), Refusal> {
     let execute = |txn| node.execute(StoreRequest::Txn(txn), Call::within(REQUEST_TIMEOUT));
-    let (queue, span) = (node.lock_queues.open(name), Span::Key(lock::key(name, lease)));
+    let queue = node.lock_queues.open(name);
+    let span = Span::Key(lock::key(name, lease));
     let own = lock::entered(&execute(Op::Get(Get::new(span.clone())).into()).await?);
     let Some(own) = own.filter(|own| own.record.lease == Some(lease)) else { return Ok(()) };
     let delete = Op::Delete(Delete { span, previous: false });

@@ -1,15 +1,16 @@
 //! Builds the member list for `/status` and `/members`.
 
+use netbelt_client::documents::{RaftMember, Transfer};
+use netbelt_protocols::raft;
+use netbelt_protocols::replicated::Replicated;
+use netbelt_wire::node_id::NodeId;
+
 use crate::http::monitoring::monitor::fractional_ms;
 use crate::identity::data_dir::FORMAT;
 use crate::identity::random_id::MemberAddr;
 use crate::peering::upgrade::Version;
 use crate::raft::membership::Members;
 use crate::raft::store::figures::Served;
-use netbelt_client::documents::{RaftMember, Transfer};
-use netbelt_protocols::raft;
-use netbelt_protocols::replicated::Replicated;
-use netbelt_wire::node_id::NodeId;
 
 pub(super) fn data_format(machine: &Replicated<impl Served>) -> u32 {
     machine.application().figures().format.unwrap_or(FORMAT)

@@ -22,6 +22,10 @@ use std::time::Duration;
 use hyper::body::Incoming;
 use hyper::header::HeaderName;
 use hyper::{Method, Request, StatusCode};
+use netbelt_client::documents::RaftMember;
+use netbelt_protocols::raft::{Change, Configuration, Seat};
+use netbelt_protocols::replicated::{Administration, Ask, RequestError};
+use netbelt_wire::node_id::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::member_rows::rows;
@@ -35,10 +39,6 @@ use crate::net::peer_addrs::is_addr;
 use crate::peering::hello::APPLIES;
 use crate::raft::store::figures::Served;
 use crate::reply::{Refusal, Reply, json};
-use netbelt_client::documents::RaftMember;
-use netbelt_protocols::raft::{Change, Configuration, Seat};
-use netbelt_protocols::replicated::{Administration, Ask, RequestError};
-use netbelt_wire::node_id::NodeId;
 
 /// The header in which a joining node sends the hash of its cluster token.
 pub(crate) const TOKEN: &str = "netbelt-cluster-token";
@@ -78,7 +78,7 @@ pub(super) async fn route(
 async fn leader(node: &RaftApi<impl Served>) -> Result<Reply, Refusal> {
     let (leader, term) =
         node.machine.inspect(|machine| (machine.raft().leader(), machine.raft().hard_state().current_term)).await?;
-    let leader = leader.filter(|_| node.machine.halted.get().is_none());
+    let leader = if node.machine.halted.get().is_none() { leader } else { None };
     let body = serde_json::json!({ "leaderId": leader.as_ref().map(NodeId::as_str), "term": term.0 });
     Ok(json(health_status(leader == Some(node.info.id)), &body))
 }
@@ -110,11 +110,15 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
     checked_addr(&addr)?;
     let tokens = head.headers.get(TOKEN).zip(node.info.settings.token.as_ref());
     let is_stranger = tokens.is_some_and(|(theirs, own)| theirs != own);
-    if let Some(claims) = node.info.members.claims.as_ref().filter(|_| incarnation.is_some()) {
+    if incarnation.is_some()
+        && let Some(claims) = node.info.members.claims.as_ref()
+    {
         claims.withdraw(id);
     }
     let backup = incarnation.and(node.info.members.beginning().0);
-    if let Some(founders) = node.info.members.founders_with(id).filter(|_| incarnation.is_some()) {
+    if let Some(founders) = node.info.members.founders_with(id)
+        && incarnation.is_some()
+    {
         let why = format!("{} was restored from a backup, and waits for all its peers", node.info.id);
         let body = serde_json::json!({ "error": why, "founders": founders, "backup": backup });
         return Err(Refusal::with_body(StatusCode::SERVICE_UNAVAILABLE, &body));
@@ -125,7 +129,8 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
     }
     // This node's configuration may be stale, so perform a linearizable read first.
     barrier(node, timeout).await?;
-    let (info, known) = (node.info.clone(), node.info.members.known_peers());
+    let info = node.info.clone();
+    let known = node.info.members.known_peers();
     let (configuration, cluster, rows) = node
         .machine
         .inspect(move |machine| {
@@ -134,7 +139,8 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
         })
         .await?;
     let member = configuration.members().get(&id);
-    let (has, voter) = (member.map(|member| MemberAddr::of(&member.addr)), member.is_some_and(|member| member.voter));
+    let has = member.map(|member| MemberAddr::of(&member.addr));
+    let voter = member.is_some_and(|member| member.voter);
     let wanted = match &has {
         None => MemberAddr { addr, incarnation },
         Some(has) => {
@@ -173,7 +179,7 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
     {
         return Err(Refusal::new(StatusCode::CONFLICT, &why));
     }
-    let replaced = incarnation.map(|_| node.info.members.replaced_addrs()).unwrap_or_default();
+    let replaced = incarnation.map_or_default(|_| node.info.members.replaced_addrs());
     let added = Added { id: id.as_str(), addr: &wanted.addr, voter, cluster, backup, replaced };
     if has.as_ref() == Some(&wanted) {
         return Ok(json(StatusCode::OK, &added));
@@ -337,7 +343,8 @@ fn removal_conflict(rows: &[RaftMember], id: NodeId) -> Option<String> {
     let away: Vec<_> = stay.iter().filter(|row| row.connected == Some(false)).map(|row| row.id.as_str()).collect();
     let is_majority = 2 * (stay.len() - away.len()) > stay.len();
     (!go.is_empty() && !away.is_empty() && !is_majority).then(|| {
-        let (all, away) = (stay.len(), away.join(", "));
+        let all = stay.len();
+        let away = away.join(", ");
         format!(
             "without {id} the cluster would lose its majority, because {away} of the other {all} voters is not connected. Start or \
              remove that node first"

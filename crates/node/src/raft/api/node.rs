@@ -5,6 +5,11 @@ use std::time::Duration;
 
 use futures_util::TryFutureExt;
 use hyper::Request;
+use netbelt_protocols::raft::RoleName;
+use netbelt_protocols::replicated::{
+    Administration, Answer, Application, Ask, Command, Replicated, RequestError, RequestId,
+};
+use netbelt_wire::defaults::REQUEST_TIMEOUT;
 
 use super::answers::RequestResult;
 use super::events;
@@ -20,11 +25,6 @@ use crate::peering::peers::Streams;
 use crate::raft::membership::Endpoint;
 use crate::raft::store::tally::Tally;
 use crate::reply::Refusal;
-use netbelt_protocols::raft::RoleName;
-use netbelt_protocols::replicated::{
-    Administration, Answer, Application, Ask, Command, Replicated, RequestError, RequestId,
-};
-use netbelt_wire::defaults::REQUEST_TIMEOUT;
 
 pub(crate) struct RaftApi<A: Application> {
     pub(in crate::raft) machine: Arc<Machine<Replicated<A>, RequestResult<A::Reply>>>,
@@ -49,7 +49,8 @@ impl<A: Application> RaftApi<A> {
         tokio::spawn(shutdown.clone().run_until_cancelled_owned(events));
         let next_id = Arc::clone(&endpoint.next_request);
         let machine = Arc::new(Machine::new(handle, requests, next_id, halted, info.disk.clone()));
-        let (readiness, reader) = (Arc::clone(&info.readiness), Arc::clone(&machine));
+        let readiness = Arc::clone(&info.readiness);
+        let reader = Arc::clone(&machine);
         tokio::spawn(shutdown.run_until_cancelled_owned(async move { readiness.measure(&reader).await }));
         Self { machine, info, feed, tally, memory: Memory::default(), peer_streams: Arc::default(), endpoint }
     }

@@ -2,13 +2,13 @@
 //!
 //! An election is no outage: requests and streams wait for its end.
 
-use netbelt_os::lock::Mutex;
 use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use hyper::{HeaderMap, Method, Uri};
 use netbelt_client::http::HAS_OTHER_NODES;
+use netbelt_os::lock::Mutex;
 use netbelt_protocols::kv::{KeyValue, StoreNode};
 use netbelt_protocols::replicated::RequestError;
 use tokio::sync::Notify;
@@ -78,7 +78,10 @@ impl Outages {
 
     /// Like [`Self::reported`], unless the outage has ended since the latest check.
     pub(super) async fn confirmed(&self, node: &RaftApi<KeyValue>, least: Kind) -> Option<Outage> {
-        let reported = self.reported(least).filter(|_| node.machine.halted.get().is_none())?;
+        let reported = self.reported(least)?;
+        if node.machine.halted.get().is_some() {
+            return None;
+        }
         let info = node.info.clone();
         let found = node.machine.inspect(move |machine| find(&info, machine)).await.ok()??;
         (found.kind >= reported.kind).then_some(found)
@@ -120,7 +123,8 @@ struct Grace {
 impl Grace {
     fn filter(&mut self, found: Option<Outage>, election_timeout: Duration) -> Option<Outage> {
         let Some(outage) = found else {
-            (self.has_had_leader, self.used) = (true, Duration::ZERO);
+            self.has_had_leader = true;
+            self.used = Duration::ZERO;
             return None;
         };
         // The failed elections of a node that is cut off extend its timeout, but must not keep its clients waiting.
@@ -165,7 +169,8 @@ pub(super) async fn supervise(
 
 /// Returns the outage that the node has if its present state lasts.
 fn find(info: &NodeInfo, machine: &StoreNode) -> Option<Outage> {
-    let (leader, members) = (machine.raft().leader(), machine.raft().configuration().members());
+    let leader = machine.raft().leader();
+    let members = machine.raft().configuration().members();
     if let Some(why) = info.members.claim() {
         return Some(Outage { kind: Kind::Removed, why, lacks_only_leader: false });
     }

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use netbelt_protocols::replicated::{Application, Ask, Command, Replicated, RequestId};
+use netbelt_wire::defaults::REQUEST_TIMEOUT;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::answers::RequestResult;
 use crate::http::exchange::machine::{Machine, SideEffect};
 use crate::http::monitoring::monitor::CATCHING_UP;
-use netbelt_protocols::replicated::{Application, Ask, Command, Replicated, RequestId};
-use netbelt_wire::defaults::REQUEST_TIMEOUT;
 
 /// The shortest time from the start of one read to the next.
 const INTERVAL: Duration = Duration::from_millis(500);

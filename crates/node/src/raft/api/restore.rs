@@ -21,7 +21,8 @@ pub(super) async fn room(node: &StoreApi) -> Result<Reply, Refusal> {
     let info = node.info.clone();
     let (snapshot_bytes, usage) =
         node.machine.inspect(move |machine| (machine.state().snapshot_bytes(), info.usage(machine))).await?;
-    let (quota, reserve_bytes) = (node.info.quota.clone(), node.info.reserve.bytes());
+    let quota = node.info.quota.clone();
+    let reserve_bytes = node.info.reserve.bytes();
     let limit = usage.map(|usage| usage.limits.data_on_disk).filter(|limit| *limit < u64::MAX);
     let measure = move || {
         quota.map_or(Ok(None), |quota| DiskRoom::measure(quota.data_dir(), reserve_bytes, snapshot_bytes, limit))

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
+use netbelt_protocols::kv::{self, KeyValue};
+use netbelt_protocols::replicated::Ask;
 
 use super::listeners::Listeners;
 use super::node::RaftApi;
@@ -20,8 +22,6 @@ use crate::raft::etcd;
 use crate::raft::etcd::Etcd;
 use crate::raft::store::figures::Served;
 use crate::reply::{BoxedReply, Refusal, Reply, json};
-use netbelt_protocols::kv::{self, KeyValue};
-use netbelt_protocols::replicated::Ask;
 
 /// The HTTP API of a Raft node.
 #[derive(Clone)]
@@ -98,7 +98,8 @@ impl AsyncHandler for Api {
 
 /// Handles every request to the store except the read and the write of a key.
 async fn route_store(node: &Arc<StoreApi>, request: Request<Incoming>) -> Result<Reply, Refusal> {
-    let (method, uri) = (monitor::method_of(&request), request.uri().clone());
+    let method = monitor::method_of(&request);
+    let uri = request.uri().clone();
     match (&method, uri.path()) {
         (_, "/") => welcome::RAFT.answer(&request, node.info.id, &node.info.settings.addr, None),
         (&Method::GET, "/kv") => node.memory.read(|| keys::list(node, &request)).await,
@@ -124,7 +125,8 @@ async fn route_store(node: &Arc<StoreApi>, request: Request<Incoming>) -> Result
         (_, path) if probe::is_check(path) => Err(Refusal::method("GET, HEAD", &format!("use GET {path}"))),
         (&Method::GET, "/debug") => {
             let _turn = node.memory.turn_to_copy().await?;
-            let (info, halted) = (node.info.clone(), node.machine.halted.get().cloned());
+            let info = node.info.clone();
+            let halted = node.machine.halted.get().cloned();
             let status = node.machine.inspect(move |machine| info.status(machine, halted.as_deref(), true)).await?;
             Ok(json(StatusCode::OK, &node.feed.with_times(status, Some(&node.info.disk))))
         }
@@ -147,7 +149,8 @@ async fn route_store(node: &Arc<StoreApi>, request: Request<Incoming>) -> Result
 
 /// Handles the requests that are independent of the replicated state.
 pub(super) async fn route(node: &RaftApi<impl Served>, request: Request<Incoming>) -> Result<Reply, Refusal> {
-    let (method, uri) = (monitor::method_of(&request), request.uri().clone());
+    let method = monitor::method_of(&request);
+    let uri = request.uri().clone();
     match (&method, uri.path()) {
         (_, path) if members::handles_path(path) => members::route(node, &method, request).await,
         (&Method::POST, "/cut") if node.info.settings.may_cut => {

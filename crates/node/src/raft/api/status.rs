@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use netbelt_client::documents::{Health, RaftMember, RaftStatus};
+use netbelt_protocols::raft::Raft;
+use netbelt_protocols::replicated::{PROTOCOL, Replicated};
+use netbelt_wire::node_id::NodeId;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 
@@ -22,12 +26,7 @@ use crate::net::writer::DiskMetrics;
 use crate::raft::membership::{Endpoint, Members, Settings};
 use crate::raft::store::figures::Served;
 use crate::raft::store::first_contact::FirstContact;
-use crate::raft::store::history::Ages;
-use crate::raft::store::history::History;
-use netbelt_client::documents::{Health, RaftMember, RaftStatus};
-use netbelt_protocols::raft::Raft;
-use netbelt_protocols::replicated::{PROTOCOL, Replicated};
-use netbelt_wire::node_id::NodeId;
+use crate::raft::store::history::{Ages, History};
 
 /// Node state that is kept outside the Raft state machine.
 #[derive(Clone)]
@@ -183,7 +182,8 @@ impl NodeInfo {
     }
 
     pub(in crate::raft) fn faults<A: Served>(&self, machine: &Replicated<A>, halted: Option<String>) -> Faults {
-        let (raft, state) = (machine.raft(), machine.application());
+        let raft = machine.raft();
+        let state = machine.application();
         let unhealthy = self.health_of(machine, halted.as_deref()).into_fault();
         let unready = unhealthy.clone().or_else(|| self.readiness.fault());
         let has_data = state.cluster().is_some() || state.version() > 0;
@@ -256,9 +256,11 @@ impl NodeInfo {
     /// Returns warnings if members are disconnected, if connections are rejected, or if disk space or memory is short.
     fn warnings<A: Served>(&self, machine: &Replicated<A>) -> Vec<String> {
         let known = self.members.known_peers();
-        let (refusals, turned_away) = (known.refusals(), known.turned_away());
+        let refusals = known.refusals();
+        let turned_away = known.turned_away();
         let warning = |member: &RaftMember| {
-            let (id, addr) = (member.id.as_str(), &member.addr);
+            let id = member.id.as_str();
+            let addr = &member.addr;
             match (refusals.get(id), turned_away.get(id)) {
                 (Some(why), _) => Some(format!("{id} at {addr} refuses this node: {why}")),
                 // This node rejected a process that used the member's name. If the member is connected, the rejected process was a

@@ -59,7 +59,8 @@ impl Deref for StoreApi {
 
 impl StoreApi {
     pub(super) fn new(node: Arc<RaftApi<KeyValue>>, listeners: &Listeners<Reply>) -> Self {
-        let (published, shutdown) = (listeners.published_version.subscribe(), listeners.shutdown.clone());
+        let published = listeners.published_version.subscribe();
+        let shutdown = listeners.shutdown.clone();
         let recording = history::record_ages(Arc::clone(&node.info.ages), published.clone());
         tokio::spawn(shutdown.clone().run_until_cancelled_owned(recording));
         let watchers = Watchers::new(node.machine.handle.clone(), published, shutdown);
@@ -78,7 +79,8 @@ impl StoreApi {
     /// Returns the response to a `write` that the machine has rejected as overloaded, which is also how a leader reports a full store.
     async fn explain_rejection(&self, write: &EncodedRequest) -> Refusal {
         let if_full = async || {
-            let (info, write) = (self.info.clone(), write.clone());
+            let info = self.info.clone();
+            let write = write.clone();
             let check = self.machine.inspect(move |machine| {
                 info.usage(machine).filter(|usage| machine.state().would_exceed(&write, usage.write_limit()))
             });
@@ -103,7 +105,10 @@ impl StoreApi {
 
     /// Returns the refusal of a node whose data the cluster never has. Unlike after a disk's fault, not even a stale read is right.
     pub(in crate::raft) fn contradiction(&self) -> Option<Refusal> {
-        let why = self.machine.halted.get().filter(|_| self.info.first_contact.is_contradicted())?;
+        let why = self.machine.halted.get()?;
+        if !self.info.first_contact.is_contradicted() {
+            return None;
+        }
         Some(Refusal::unavailable(why).retry_after(5))
     }
 
@@ -242,7 +247,8 @@ impl Call {
 /// Returns `None` if a later entry has changed a key of `txn`. An entry in progress does not count, because no client has seen it, and
 /// each read would scan all its steps.
 fn read_published(application: &KeyValue, txn: &Txn, published: u64) -> Option<Reply> {
-    let (state, complete) = (application.state(), application.version());
+    let state = application.state();
+    let complete = application.version();
     let mut later = state.store().changes().steps_after(published).ok()?.take_while(|step| step.version() <= complete);
     if later.any(|step| reads_key(txn, step.key())) {
         return None;

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
-
-use super::node::RaftApi;
-use crate::identity::data_dir::STORE_FORMAT;
-use crate::net::driver::Stopped;
-use crate::reply::Refusal;
 use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::kv::{KeyValue, StoreNode};
 use netbelt_protocols::raft::RoleName;
 use netbelt_protocols::replicated::Ask;
 use netbelt_wire::defaults::{JOIN_PAUSE, REQUEST_TIMEOUT};
+
+use super::node::RaftApi;
+use crate::identity::data_dir::STORE_FORMAT;
+use crate::net::driver::Stopped;
+use crate::reply::Refusal;
 
 /// Proposes the switch whenever this node leads. Returns when the store has the newest format.
 pub(super) async fn run(node: Arc<RaftApi<KeyValue>>) -> Result<(), Stopped> {

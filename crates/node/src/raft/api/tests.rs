@@ -7,6 +7,15 @@ use std::time::Duration;
 
 use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
+use netbelt_client::http::IDEMPOTENCY_KEY;
+use netbelt_client::http::connection::{Client, Response};
+use netbelt_protocols::kv::StoreNode;
+use netbelt_protocols::kv::changes::{Change, Step};
+use netbelt_protocols::kv::request::Reply;
+use netbelt_protocols::raft::{Config, Configuration};
+use netbelt_protocols::replicated::{Ask, Command, Event, RequestId};
+use netbelt_wire::defaults::MAX_REQUESTS;
+use netbelt_wire::node_id::NodeId;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use serde_json::{Value, json};
@@ -28,15 +37,6 @@ use crate::net::driver::{Driver, Handle};
 use crate::net::link::Outbox;
 use crate::net::writer::{DiskMetrics, Writer};
 use crate::raft::membership::{AddressBook, Beginning, Endpoint, Members, Settings, peers};
-use netbelt_client::http::IDEMPOTENCY_KEY;
-use netbelt_client::http::connection::{Client, Response};
-use netbelt_protocols::kv::StoreNode;
-use netbelt_protocols::kv::changes::{Change, Step};
-use netbelt_protocols::kv::request::Reply;
-use netbelt_protocols::raft::{Config, Configuration};
-use netbelt_protocols::replicated::{Ask, Command, Event, RequestId};
-use netbelt_wire::defaults::MAX_REQUESTS;
-use netbelt_wire::node_id::NodeId;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -54,7 +54,8 @@ struct TestNode {
 
 impl TestNode {
     fn start(number: u64, listener: TcpListener, addrs: &BTreeMap<NodeId, SocketAddr>) -> Self {
-        let (id, dir) = (NodeId::numbered(number as usize), tempfile::tempdir().unwrap());
+        let id = NodeId::numbered(number as usize);
+        let dir = tempfile::tempdir().unwrap();
         let config = Config {
             election_timeout: Duration::from_millis(300)..=Duration::from_millis(600),
             ..Config::new(id, number, addrs.keys().copied())
@@ -65,11 +66,13 @@ impl TestNode {
         let writer = Writer::start(log, DiskMetrics::default(), crate::raft::start::RECORDS).unwrap();
         let starts = BootHistory::begin(dir.path(), RandomId(number)).unwrap();
         let known = Arc::new(KnownPeers::open(dir.path(), id.as_str(), RandomId(number), starts).unwrap());
-        let (subscribers, halted) = (Listeners::default(), Halted::default());
+        let subscribers = Listeners::default();
+        let halted = Halted::default();
         let others = addrs.iter().filter(|(other, _)| **other != id).map(|(other, at)| (*other, at.to_string()));
         let book = AddressBook::open(known.addrs(), &others.collect(), &BTreeMap::new(), &initial, Default::default());
         let members = Arc::new(Members::new(id, initial, book, known, Beginning(None), None).unwrap());
-        let (event_subscribers, event_members) = (subscribers.clone(), members.clone());
+        let event_subscribers = subscribers.clone();
+        let event_members = members.clone();
         let on_event = move |event| {
             if let Event::MembersChanged(configuration) = &event {
                 event_members.set_configuration(configuration.clone()).unwrap();
@@ -99,7 +102,8 @@ impl TestNode {
         let api = Api::of_store(Arc::new(api), &subscribers);
         let stop = CancellationToken::new();
         tokio::spawn(server::serve(listener, api.clone(), CancellationToken::new()));
-        let (driver_stop, driver_subscribers) = (stop.clone(), subscribers.clone());
+        let driver_stop = stop.clone();
+        let driver_subscribers = subscribers.clone();
         tokio::spawn(async move {
             driver.run(driver_stop).await.unwrap();
             driver_subscribers.give_up();
@@ -349,7 +353,9 @@ impl Chaos {
         self.nodes[0].request_until_ok(Method::GET, "/kv", "").await;
         let answers = self.nodes[0].exhaust(Memory::Answers);
         // This write is applied even though no memory is free for responses. Its response must therefore not report a failure.
-        let (method, path, body) = (Method::POST, "/kv?timeout=5s".to_owned(), set(&large, Value::Null));
+        let method = Method::POST;
+        let path = "/kv?timeout=5s".to_owned();
+        let body = set(&large, Value::Null);
         let responses = vec![self.nodes[0].request(method.clone(), &path, &body, None).await];
         self.requests
             .insert(TestWrite::Set(number), RequestLog { method, path, body, idempotency_key: None, responses });
@@ -374,7 +380,8 @@ impl Chaos {
     fn check(&self, history: &History) {
         for (write, log) in &self.requests {
             let RequestLog { path, idempotency_key, responses, .. } = log;
-            let (received, times) = (responses.iter().flatten(), history.count(write));
+            let received = responses.iter().flatten();
+            let times = history.count(write);
             let bodies: Vec<_> =
                 received.clone().map(|answer| String::from_utf8_lossy(&answer.body).into_owned()).collect();
             let bodies = bodies.iter().map(|body| body.chars().take(200).collect::<String>()).collect::<Vec<_>>();
@@ -468,13 +475,16 @@ async fn rejected_writes_never_take_effect() {
             node.cut((0..3).filter(|other| *other != at && !can_reach(*other)).map(|other| ids[other]));
         }
         if chaos.below(6) == 0 {
-            let (at, to) = (chaos.below(3), chaos.below(3));
+            let at = chaos.below(3);
+            let to = chaos.below(3);
             let body = json!({ "to": ids[to].as_str() }).to_string();
             chaos.nodes[at].request(Method::POST, "/leader?timeout=200ms", &body, None).await;
         }
         chaos.send_batch().await;
     }
-    chaos.nodes.iter().for_each(|node| node.cut([]));
+    for node in &chaos.nodes {
+        node.cut([]);
+    }
 
     chaos.trigger_memory_errors().await;
 
@@ -499,7 +509,8 @@ async fn rejected_writes_never_take_effect() {
     chaos.send_batch().await;
     let leader = chaos.nodes[2].request_until_ok(Method::GET, "/kv", "").await;
     assert!(leader["items"].is_array());
-    let (stop, subscribers) = (chaos.nodes[2].stop.clone(), chaos.nodes[2].subscribers.clone());
+    let stop = chaos.nodes[2].stop.clone();
+    let subscribers = chaos.nodes[2].subscribers.clone();
     let stopping = async {
         tokio::task::yield_now().await;
         stop.cancel();

@@ -2,6 +2,10 @@
 
 use bytes::Bytes;
 use hyper::StatusCode;
+use netbelt_protocols::kv::record::Item;
+use netbelt_protocols::kv::request::OpResult;
+use netbelt_protocols::kv::txn::{Compare, Delete, Get, Op, Put, Relation, Span, Target, Txn};
+use netbelt_wire::defaults::{MAX_LIST_BYTES, MAX_LIST_LIMIT};
 use serde::{Deserialize, Serialize};
 
 use crate::http::exchange::json_scan::{JsonScan, MAX_JSON_VALUES};
@@ -9,10 +13,6 @@ use crate::http::exchange::request::from_json;
 use crate::kv::binary::{Named, optional, required};
 use crate::kv::keys::{lease_id, lifetime};
 use crate::reply::Refusal;
-use netbelt_protocols::kv::record::Item;
-use netbelt_protocols::kv::request::OpResult;
-use netbelt_protocols::kv::txn::{Compare, Delete, Get, Op, Put, Relation, Span, Target, Txn};
-use netbelt_wire::defaults::{MAX_LIST_BYTES, MAX_LIST_LIMIT};
 
 pub(in crate::raft) fn parse(body: &[u8]) -> Result<Txn, Refusal> {
     let mut scan = JsonScan::default();
@@ -177,7 +177,9 @@ impl OpJson {
 /// Returns the read of one page of `span`.
 pub(in crate::raft) const fn page(span: Span, at: Option<u64>, limit: usize) -> Get {
     let mut get = Get::new(span);
-    (get.at, get.limit, get.max_bytes) = (at, limit as u64, MAX_LIST_BYTES as u64);
+    get.at = at;
+    get.limit = limit as u64;
+    get.max_bytes = MAX_LIST_BYTES as u64;
     get
 }
 

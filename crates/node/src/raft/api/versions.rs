@@ -4,15 +4,15 @@
 
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
+use netbelt_protocols::kv::EncodedRequest;
+use netbelt_protocols::replicated::Ask;
+use netbelt_wire::versions::MAX_SKIP;
 use serde::{Deserialize, Serialize};
 
 use super::store::StoreApi;
 use super::switch;
 use crate::http::exchange::request::{Parameters, from_json};
 use crate::reply::{Refusal, Reply, json};
-use netbelt_protocols::kv::EncodedRequest;
-use netbelt_protocols::replicated::Ask;
-use netbelt_wire::versions::MAX_SKIP;
 
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]

@@ -91,7 +91,8 @@ impl Answer {
             charge = context.share.wait(bytes).await.ok_or(Status::lacking(bytes))?;
         }
         let (mut pieces, parts) = Pieces::new(encoding, Arc::clone(&context.share), charge.split_off(buffers));
-        let (mut reply, ending) = (reply::of_type(encoding.content_type(), Body::Stream(parts)), Ending::default());
+        let mut reply = reply::of_type(encoding.content_type(), Body::Stream(parts));
+        let ending = Ending::default();
         reply.extensions_mut().insert(Arc::clone(&ending));
         tokio::spawn(async move {
             let sent = pieces.send(&*message, rest.as_deref_mut(), length as u32).await;

@@ -1,15 +1,16 @@
 //! The methods of the Auth service that need no users and roles.
 
+use netbelt_client::tls::Keyring;
+
 use super::context::{Context, invalid};
 use super::messages::{AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty};
 use crate::http::access::refusal_log;
 use crate::http::grpc::status::{Code, Status};
-use netbelt_client::tls::Keyring;
 
 /// Returns the keys that apply to clients.
 fn keyring(context: &Context) -> Option<&Keyring> {
     let settings = &context.etcd.node.info.settings;
-    settings.keyring.as_deref().filter(|_| !settings.has_client_ports)
+    if !settings.has_client_ports { settings.keyring.as_deref() } else { None }
 }
 
 /// Authentication is enabled if this node demands a token or a certificate. The revision is that of an etcd without users.

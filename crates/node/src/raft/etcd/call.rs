@@ -15,8 +15,7 @@ use super::answer::Answer;
 use super::context::Context;
 use super::framing::{Encoding, MAX_MESSAGE_BYTES};
 use super::shared::Etcd;
-use super::streams::{self, Inbox, SMALL_REQUEST};
-use super::streams::{Receiver, Sender};
+use super::streams::{self, Inbox, Receiver, SMALL_REQUEST, Sender};
 use super::wire::Message;
 use crate::http::access::gate::{ReadOnly, Stranger};
 use crate::http::connection::hangup::Vigil;
@@ -181,7 +180,8 @@ async fn respond(
         context.admit();
     }
     let _guard = vigil.map(Vigil::begin);
-    let (mut request_charge, mut room) = (Some(charge), None::<Charge>);
+    let mut request_charge = Some(charge);
+    let mut room = None::<Charge>;
     loop {
         let serving = serve(context, encoding, bytes.clone())?;
         let mut in_flight = InFlight { charge: request_charge, timeout: context.timeout };

@@ -35,7 +35,8 @@ async fn local_members(context: &Context) -> Result<Vec<Known>, Status> {
     let read = move |machine: &StoreNode| {
         let members = machine.raft().configuration();
         let known = |((name, member), mut row): ((&NodeId, &raft::Member), RaftMember)| {
-            let (seat, stored) = (Seat::of(&member.addr), MemberAddr::of(&member.addr));
+            let seat = Seat::of(&member.addr);
+            let stored = MemberAddr::of(&member.addr);
             if seat.is_some() {
                 row.addr.clone_from(&stored.addr); // installers search for the URL that they have set
             }
@@ -117,12 +118,14 @@ pub(super) async fn promote(context: &Context, request: MemberPromoteRequest) ->
 
 pub(super) async fn update(context: &Context, request: MemberUpdateRequest) -> Result<MemberListResponse, Status> {
     let mut all = prepare(context).await?;
-    let (addr, supported) =
-        (free_addr(context, &request.peer_urls, &all, request.id), require_voters(&all, request.id));
-    let (known, addr) = (find(&mut all, request.id)?, addr?);
+    let addr = free_addr(context, &request.peer_urls, &all, request.id);
+    let supported = require_voters(&all, request.id);
+    let known = find(&mut all, request.id)?;
+    let addr = addr?;
     if addr != known.stored.addr || addr != known.row.addr {
         supported?;
-        (known.stored.addr, known.row.addr) = (addr.clone(), addr);
+        known.stored.addr = addr.clone();
+        known.row.addr = addr;
         commit(context, known.name, known.seat, &known.stored).await?;
         tracing::info!("the peer address of {} is {}", known.name, known.stored.addr);
     }

@@ -114,7 +114,8 @@ impl Context {
     }
 
     async fn wait_for_leader_within(&self, timeout: Duration) -> Result<Duration, Status> {
-        let (node, start) = (&self.etcd.node, Instant::now());
+        let node = &self.etcd.node;
+        let start = Instant::now();
         if let Some(outage) = node.outage(Kind::CutOff).await {
             return Err(outage.into());
         }
@@ -154,7 +155,8 @@ impl Context {
 
     /// An outage ends a linearizable read. A write may still take effect, so it waits for its outcome.
     fn submit(&self, request: Request, call: StoreCall, is_read: bool) -> impl Future<Output = Result<Reply, Status>> {
-        let (node, may_give_up) = (&self.etcd.node, is_read && !call.stale);
+        let node = &self.etcd.node;
+        let may_give_up = is_read && !call.stale;
         Submitted { executing: node.execute(request, call), outage: node.outages.next(Kind::CutOff), may_give_up }.map(
             move |reply| match reply? {
                 Reply::Rejected { why, .. } => Err(Status::from(why)),

@@ -1,10 +1,10 @@
 //! Remembers how many keys follow recent pages. Each page has the count of its whole range, so paging would otherwise take quadratic time.
 
-use netbelt_os::lock::Mutex;
 use std::collections::VecDeque;
 use std::sync::MutexGuard;
 
 use bytes::Bytes;
+use netbelt_os::lock::Mutex;
 use netbelt_protocols::kv::Changes;
 use netbelt_protocols::kv::txn::Span;
 use netbelt_wire::defaults::MAX_KEY_BYTES;

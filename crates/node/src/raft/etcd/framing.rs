@@ -92,7 +92,8 @@ impl Splitter {
             return Ok(None);
         }
         let mut prefix = if is_at_prefix { *input } else { &self.partial[..] };
-        let (is_compressed, length) = (prefix.get_u8() != 0, prefix.get_u32() as usize);
+        let is_compressed = prefix.get_u8() != 0;
+        let length = prefix.get_u32() as usize;
         if is_compressed && self.max_inflated.is_none() {
             return Err(Status::new(Code::Unimplemented, "grpc: the only supported compression is gzip"));
         }
@@ -143,7 +144,8 @@ fn inflate(packed: &[u8], limit: usize) -> Result<Bytes, Status> {
 
 /// Returns the messages in `parts`, and the error after them.
 fn split<'a>(encoding: Encoding, parts: impl IntoIterator<Item = &'a [u8]>) -> (Vec<Bytes>, Option<Code>) {
-    let (mut splitter, mut messages) = (Splitter::new(encoding, None), Vec::new());
+    let mut splitter = Splitter::new(encoding, None);
+    let mut messages = Vec::new();
     for mut part in parts {
         while !part.is_empty() {
             match splitter.next(&mut part) {

@@ -36,7 +36,8 @@ pub fn check_etcd_message(bytes: &[u8]) {
 /// Decodes a message, which must then survive both encodings.
 fn round_trip<M: Message>(encoding: Encoding, bytes: &[u8]) -> Option<M> {
     let message: M = decode(encoding, Bytes::copy_from_slice(bytes)).ok()?;
-    let (protobuf, json) = (frame(std::slice::from_ref(&message)).slice(PREFIX_BYTES..), message.to_json());
+    let protobuf = frame(std::slice::from_ref(&message)).slice(PREFIX_BYTES..);
+    let json = message.to_json();
     assert_eq!(protobuf.len(), message.encoded_len());
     match M::decode(protobuf) {
         Err(Invalid::TooMany) => {} // a shorter message may take less memory

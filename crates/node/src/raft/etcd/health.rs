@@ -20,7 +20,8 @@ pub(in crate::raft) async fn probe(node: &StoreApi, uri: &Uri) -> Result<Reply, 
     if uri.path().starts_with("/livez") {
         return Ok(Faults::default().answer(uri));
     }
-    let (info, halted) = (node.info.clone(), node.machine.halted.get().cloned());
+    let info = node.info.clone();
+    let halted = node.machine.halted.get().cloned();
     Ok(node.machine.inspect(move |machine| info.faults(machine, halted)).await?.answer(uri))
 }
 
@@ -38,7 +39,8 @@ pub(super) async fn watch(
 ) -> Result<(), Status> {
     let is_known = requests.next().await.ok_or_else(|| invalid("this method takes a request"))??.service.is_empty();
     drop(requests);
-    let (node, mut sent) = (&context.etcd.node, None);
+    let node = &context.etcd.node;
+    let mut sent = None;
     loop {
         let status = if is_known { serving_status(node).await } else { ServingStatus::NoSuchService };
         if sent.replace(status) != Some(status) && responses.send(&HealthResponse { status }).await.is_err() {

@@ -25,7 +25,8 @@ pub(super) fn range(context: &Context, request: RangeRequest) -> impl Future<Out
             Either::Left(context.transact(Op::Get(get).into(), stale).map(|executed| {
                 let Executed { version, mut results, .. } = executed?;
                 let Some(OpResult::Get { count, items, more, .. }) = results.pop() else { return Err(results_lost()) };
-                let (kvs, count) = (key_values(items), count.cast_signed());
+                let kvs = key_values(items);
+                let count = count.cast_signed();
                 Ok(RangeResponse { header: context.header(version), kvs, more, count }.into())
             }))
         }
@@ -154,7 +155,8 @@ fn response(request: &RequestOp, result: OpResult) -> Option<ResponseOp> {
             response.response_put = Some(PutResponse { header: header(version), prev_kv: key_values(items).pop() });
         }
         OpResult::Delete { version, deleted, items, .. } => {
-            let (deleted, prev_kvs) = (deleted.cast_signed(), key_values(items));
+            let deleted = deleted.cast_signed();
+            let prev_kvs = key_values(items);
             response.response_delete_range = Some(DeleteRangeResponse { header: header(version), deleted, prev_kvs });
         }
         OpResult::Get { version, count, items, more } => {
@@ -163,7 +165,8 @@ fn response(request: &RequestOp, result: OpResult) -> Option<ResponseOp> {
             if more && (limit <= 0 || (items.len() as i64) < limit) {
                 return None;
             }
-            let (kvs, count) = (key_values(items), count.cast_signed());
+            let kvs = key_values(items);
+            let count = count.cast_signed();
             response.response_range = Some(RangeResponse { header: header(version), kvs, more, count });
         }
         OpResult::Txn { succeeded, results } => {

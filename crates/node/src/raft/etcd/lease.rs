@@ -94,7 +94,8 @@ pub(super) async fn time_to_live(
 
 /// As in etcd, the lease that ends first comes first. The clock advances in steps, so the order of the grants breaks ties.
 pub(super) async fn list(context: &Context, _: Empty) -> Result<LeaseLeasesResponse, Status> {
-    let (mut all, mut after) = (Vec::new(), None);
+    let mut all = Vec::new();
+    let mut after = None;
     loop {
         let (version, leases) = execute(context, Request::Leases { after, limit: BATCH as u64 }).await?;
         all.extend(leases.iter().map(|lease| (lease.remaining, lease.id)));

@@ -4,13 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use netbelt_protocols::kv::StoreNode;
 use netbelt_protocols::kv::changes::Step;
 use netbelt_protocols::kv::leases::LeaseId;
-use netbelt_protocols::kv::lock;
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::request::Rejection;
 use netbelt_protocols::kv::txn::{Compare, Delete, Get, Lifetime, Op, Put, Relation, Span, Target, Txn};
+use netbelt_protocols::kv::{StoreNode, lock};
 use netbelt_protocols::replicated::Application;
 
 use super::context::{Context, invalid, results_lost};
@@ -80,9 +79,11 @@ pub(super) async fn observe(
     responses: Sender<LeaderResponse>,
 ) -> Result<(), Status> {
     let Some(request) = requests.next().await else { return Err(invalid("this method takes exactly one request")) };
-    let (name, node) = (request?.name, &context.etcd.node);
+    let name = request?.name;
+    let node = &context.etcd.node;
     let _slot = context.etcd.observers.try_acquire().map_err(|_| Status::overloaded())?;
-    let (mut at, mut sent) = (None, None);
+    let mut at = None;
+    let mut sent = None;
     loop {
         let (version, kv) = match holder(&context, &name, at).await {
             Err(status) if status == Rejection::Compacted.into() => holder(&context, &name, None).await?,
@@ -178,7 +179,8 @@ struct Waiter<'a> {
 impl Drop for Waiter<'_> {
     fn drop(&mut self) {
         if let Some(lease) = self.lease {
-            let (node, name) = (Arc::clone(&self.context.etcd.node), self.name.clone());
+            let node = Arc::clone(&self.context.etcd.node);
+            let name = self.name.clone();
             tokio::spawn(async move { drop(stop_waiting(&node, &name, lease).await) }); // after a failure, the lease ends the key
         }
     }
@@ -215,7 +217,9 @@ mod tests {
     fn observer_reads_the_queue_instead_of_a_large_version() {
         let mut changes = Changes::default();
         for (version, key, count) in [(1, "other", 2 * MAX_SEARCHED_STEPS), (2, "other", 1), (3, "a/1f", 1)] {
-            (0..count).for_each(|_| changes.push_step(version, key.as_bytes(), None, None, 0));
+            for _ in 0..count {
+                changes.push_step(version, key.as_bytes(), None, None, 0);
+            }
         }
         let found = [0, 1, 3].map(|seen| first_to_read(b"a", changes.steps_after(seen).unwrap()));
         assert_eq!(found, [Some(1), Some(3), None]);

@@ -33,9 +33,11 @@ const PAGE_BYTES: u64 = 4096;
 
 pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse, Status> {
     let node = &context.etcd.node;
-    let (info, halted) = (node.info.clone(), node.machine.halted.get().cloned());
+    let info = node.info.clone();
+    let halted = node.machine.halted.get().cloned();
     let status = node.machine.inspect(move |machine: &StoreNode| {
-        let (raft, size) = (machine.raft(), machine.state().store().memory().max(1).next_multiple_of(PAGE_BYTES));
+        let raft = machine.raft();
+        let size = machine.state().store().memory().max(1).next_multiple_of(PAGE_BYTES);
         let health = info.health_of(machine, halted.as_deref());
         let alarms = machine.store().alarms().iter().map(|member| format!("memberID:{member} alarm:NOSPACE"));
         StatusResponse {
@@ -60,7 +62,8 @@ pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse
 
 /// Only a client raises an alarm. A full store just rejects the writes that do not fit.
 pub(super) async fn alarm(context: &Context, request: AlarmRequest) -> Result<AlarmResponse, Status> {
-    let (node, member) = (&context.etcd.node, request.member_id);
+    let node = &context.etcd.node;
+    let member = request.member_id;
     let version = node.latest_version(context.wait_for_leader().await?).await?;
     let read = move |machine: &StoreNode| {
         let is_member = member_with(machine.raft().configuration(), member).is_some();
@@ -157,7 +160,8 @@ pub(super) async fn snapshot(
     }
     let format = if node.info.settings.is_etcd { backup::Format::Etcd } else { backup::Format::Own };
     let backup::Opened { header, mut parts, .. } = backup::open(node, is_stale, REQUEST_TIMEOUT, format).await?;
-    let (mut digest, mut size) = (digest::Context::new(&SHA256), 0);
+    let mut digest = digest::Context::new(&SHA256);
+    let mut size = 0;
     let response =
         |blob, remaining_bytes| SnapshotResponse { header: context.header(header.version), remaining_bytes, blob };
     while let Some(part) = parts.recv().await {

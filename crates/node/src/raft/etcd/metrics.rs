@@ -24,7 +24,8 @@ use crate::raft::api::{NodeInfo, StoreApi, usage};
 use crate::reply::{Refusal, Reply, of_type};
 
 pub(in crate::raft) async fn scrape(node: &StoreApi) -> Result<Reply, Refusal> {
-    let (info, is_halted) = (node.info.clone(), node.machine.halted.get().is_some());
+    let info = node.info.clone();
+    let is_halted = node.machine.halted.get().is_some();
     let read = move |machine: &StoreNode| {
         (
             info.metrics_of(machine, is_halted),
@@ -61,8 +62,9 @@ fn register_gauge(registry: &mut Registry, name: &str, help: &str, value: Option
 }
 
 fn of_machine(info: &NodeInfo, machine: &StoreNode, is_halted: bool) -> Registry {
-    let (raft, store) = (machine.raft(), machine.state().store());
-    let leader = raft.leader().filter(|_| !is_halted);
+    let raft = machine.raft();
+    let store = machine.state().store();
+    let leader = if !is_halted { raft.leader() } else { None };
     let mut registry = Registry::default();
     for (name, help, value) in [
         ("etcd_server_has_leader", "1 when a leader is known, else 0", u64::from(leader.is_some())),
@@ -133,7 +135,8 @@ impl Collector for Labelled {
         counter("etcd_network_peer_sent_failures", help, "To", |peer| peer.dropped)?;
         counter("etcd_network_peer_sent_bytes", "Bytes of messages", "To", |peer| peer.sent_bytes)?;
         counter("etcd_network_peer_received_bytes", "Bytes of messages", "From", |peer| peer.received_bytes)?;
-        let (name, help) = ("etcd_network_peer_round_trip_time_seconds", "Round trips to the peer");
+        let name = "etcd_network_peer_round_trip_time_seconds";
+        let help = "Round trips to the peer";
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
         for peer in &self.peers {
             if let Some(round_trips) = &peer.round_trips {

@@ -35,14 +35,18 @@ pub(super) async fn read(context: &Context, get: Get, stale: bool) -> Result<(Ra
         let first = Get { at: get.at, limit: get.limit, keys_only: !needs_values(&get), ..Get::new(get.span.clone()) };
         let selection = Selection::new(context, get.clone(), known.is_none());
         let (mut selection, version) = scan(context, first, stale, selection).await?;
-        let Some(earlier) = known.take().filter(|_| selection.is_done()) else { break (selection, version) };
+        let Some(earlier) = known.take() else { break (selection, version) };
+        if !selection.is_done() {
+            break (selection, version);
+        }
         if let Some(count) = earlier.at(&etcd.node, get.at.unwrap_or(version)).await? {
             selection.count = count;
             break (selection, version);
         }
     };
     if let Some((last, counted)) = &selection.page_end {
-        let (version, keys) = (get.at.unwrap_or(version), selection.count - counted);
+        let version = get.at.unwrap_or(version);
+        let keys = selection.count - counted;
         etcd.counts.keep(Count { span: get.span.after(last), version, keys });
     }
     selection.into_response(context, version).await
@@ -127,7 +131,8 @@ impl Selection {
         if unread.records == 0 {
             return Ok((response, None));
         }
-        let (etcd, version) = (Arc::clone(&context.etcd), get.at.unwrap_or(version));
+        let etcd = Arc::clone(&context.etcd);
+        let version = get.at.unwrap_or(version);
         let held = if let Some(held) = held { held } else { hold(&etcd, Some(version)).await? };
         Ok((response, Some(Rest { etcd, get, version, source, unread, _hold: held })))
     }
@@ -159,10 +164,11 @@ impl Selection {
 
 impl Visitor for Selection {
     fn visit(&mut self, key: &Bytes, record: &Record) -> usize {
-        let (is_match, limit) = (is_match(&self.get, record), self.get.limit);
+        let is_match = is_match(&self.get, record);
+        let limit = self.get.limit;
         self.count += 1;
         self.matches += u64::from(is_match);
-        if !is_match || limit == 0 || self.matches > limit && is_in_key_order(&self.get) {
+        if !is_match || limit == 0 || (self.matches > limit && is_in_key_order(&self.get)) {
             return 1;
         }
         let kv = selected(key, record, needs_values(&self.get));
@@ -181,13 +187,12 @@ impl Visitor for Selection {
 
     async fn end_slice(&mut self) -> Result<(), Status> {
         if self.kvs.len() as u64 / 2 > self.get.limit {
-            let (kvs, get) = (mem::take(&mut self.kvs), self.get.clone());
+            let kvs = mem::take(&mut self.kvs);
+            let get = self.get.clone();
             self.kvs = sort(kvs.len(), move || sort_and_limit(kvs, &get)).await?;
         }
         let bytes = self.batch_bytes + self.kvs.capacity() * size_of::<KeyValue>();
-        (bytes == 0 || self.charge.grow_to(bytes, self.may_overdraw))
-            .then_some(())
-            .ok_or_else(|| Status::lacking(bytes))
+        (bytes == 0 || self.charge.grow_to(bytes, self.may_overdraw)).ok_or_else(|| Status::lacking(bytes))
     }
 
     fn end(&mut self, hold: Hold) {

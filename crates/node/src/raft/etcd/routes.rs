@@ -99,7 +99,9 @@ pub(in crate::raft) fn answer(etcd: &Arc<Etcd>, request: Request<Incoming>, shar
     let is_for_operator = |index: &usize| {
         [".Maintenance/", ".Cluster/", ".Auth/", ".Health/"].iter().any(|service| METHODS[*index].0.contains(service))
     };
-    if let Some(refusal) = etcd.node.contradiction().filter(|_| !index.as_ref().is_ok_and(is_for_operator)) {
+    if let Some(refusal) = etcd.node.contradiction()
+        && !index.as_ref().is_ok_and(is_for_operator)
+    {
         return ready(call.fail(refusal.into()));
     }
     let handler = index.map(|index| METHODS[index].2);

@@ -43,16 +43,20 @@ pub(super) async fn scan<V: Visitor>(
     stale: bool,
     mut visitor: V,
 ) -> Result<(V, u64), Status> {
-    let (span, at) = (first.span.clone(), first.at);
+    let span = first.span.clone();
+    let at = first.at;
     let first = Get { limit: first.limit.clamp(1, FIRST_KEYS), max_bytes: FIRST_BYTES, ..first };
     let executed = context.transact(Op::Get(first).into(), stale).await?;
     let [OpResult::Get { items, more, .. }] = &executed.results[..] else { return Err(results_lost()) };
     for item in items {
         visitor.visit(&item.key, &item.record);
     }
-    let (rest, version) = (items.last().filter(|_| *more).map(|last| span.after(&last.key)), executed.version);
+    let rest = if *more { items.last().map(|last| span.after(&last.key)) } else { None };
+    let version = executed.version;
     drop(executed);
-    if let Some(rest) = rest.filter(|_| !visitor.is_done()) {
+    if let Some(rest) = rest
+        && !visitor.is_done()
+    {
         let read = Box::pin(scan_at(&context.etcd, rest, at.unwrap_or(version), visitor)).await?;
         visitor = read.ok_or_else(|| at.map_or_else(overtaken, |_| Rejection::Compacted.into()))?;
     }
@@ -66,8 +70,11 @@ pub(super) async fn scan_at<V: Visitor>(
     version: u64,
     mut visitor: V,
 ) -> Result<Option<V>, Status> {
-    let (hold, mut rest) = (hold(etcd, Some(version)).await?, Some(span));
-    while let Some(span) = rest.filter(|_| !visitor.is_done()) {
+    let hold = hold(etcd, Some(version)).await?;
+    let mut rest = Some(span);
+    while let Some(span) = rest
+        && !visitor.is_done()
+    {
         let Some(read) = slice(etcd, span, version, visitor).await? else { return Ok(None) };
         (visitor, rest) = read;
         visitor.end_slice().await?;
@@ -92,7 +99,8 @@ pub(super) async fn slice<V: Visitor>(
     mut visitor: V,
 ) -> Result<Option<(V, Option<Span>)>, Status> {
     let reading = etcd.node.machine.inspect(move |machine| {
-        let (mut cost, mut last) = (0, None);
+        let mut cost = 0;
+        let mut last = None;
         let exists = machine.state().store().visit_at(&span, version, &mut |key, record| {
             cost += visitor.visit(key, record);
             last = (cost >= SLICE_COST || visitor.is_done()).then(|| key.clone());

@@ -39,11 +39,14 @@ struct RaftState {
 impl Etcd {
     pub(in crate::raft) fn new(node: Arc<StoreApi>) -> Arc<Self> {
         let raft = Arc::new(RaftState::default());
-        let (handle, copy) = (node.machine.handle.clone(), Arc::clone(&raft));
-        let (own, mut seen) = (node.info.id, None);
+        let handle = node.machine.handle.clone();
+        let copy = Arc::clone(&raft);
+        let own = node.info.id;
+        let mut seen = None;
         raft.member_id.store(member_id(&Configuration::default(), own), Relaxed);
         let update = move |machine: &StoreNode| {
-            let (members, position) = (machine.raft().configuration(), machine.raft().log().configuration_position());
+            let members = machine.raft().configuration();
+            let position = machine.raft().log().configuration_position();
             if seen.replace(position) != Some(position) && members.contains(own) {
                 copy.member_id.store(member_id(members, own), Relaxed);
             }

@@ -1,6 +1,5 @@
 //! The two directions of a call: requests that are read as soon as they arrive, and responses that wait for the client.
 
-use netbelt_os::lock::Mutex;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
@@ -8,6 +7,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::future::poll_immediate;
 use http_body_util::BodyExt;
 use hyper::body::{Body as _, Incoming};
+use netbelt_os::lock::Mutex;
 use netbelt_wire::defaults::CLIENT_STALL;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
@@ -16,8 +16,7 @@ use tokio_util::sync::CancellationToken;
 use super::framing::{Encoding, PREFIX_BYTES, Splitter};
 use super::wire::Message;
 use crate::http::connection::hangup::Vigil;
-use crate::http::connection::share::STREAM_WINDOW;
-use crate::http::connection::share::{Charge, Kind, ROOM_PAUSE, Share};
+use crate::http::connection::share::{Charge, Kind, ROOM_PAUSE, STREAM_WINDOW, Share};
 use crate::http::exchange::memory::{BODY_TIMEOUT, body_deadline};
 use crate::http::grpc::meter::{self, Meter, RECEIVED, SENT};
 use crate::http::grpc::status::{Code, Ending, Status};
@@ -51,7 +50,9 @@ pub(super) fn decode<M: Message>(encoding: Encoding, bytes: Bytes) -> Result<M, 
 /// Returns `messages` with gRPC's prefixes.
 pub(super) fn frame<M: Message>(messages: &[M]) -> Bytes {
     let mut bytes = BytesMut::with_capacity(messages.iter().map(|message| PREFIX_BYTES + message.encoded_len()).sum());
-    messages.iter().for_each(|message| put_frame(message, &mut bytes));
+    for message in messages {
+        put_frame(message, &mut bytes);
+    }
     bytes.freeze()
 }
 
@@ -75,7 +76,8 @@ pub(super) struct Inbox {
 
 impl Inbox {
     pub(super) fn new(body: Incoming, encoding: Encoding, max_inflated: Option<usize>, share: Arc<Share>) -> Self {
-        let (splitter, implies_message) = (Splitter::new(encoding, max_inflated), encoding == Encoding::Json);
+        let splitter = Splitter::new(encoding, max_inflated);
+        let implies_message = encoding == Encoding::Json;
         Self { body, share, splitter, unread: Bytes::new(), implies_message }
     }
 
@@ -84,8 +86,8 @@ impl Inbox {
     pub(super) fn into_only(mut self) -> impl Future<Output = Result<Arrived, Status>> {
         async move {
             let request = self.next(Some(Instant::now())).await?;
-            let has_ended =
-                self.unread.is_empty() && self.body.is_end_stream() || self.next(Some(Instant::now())).await?.is_none();
+            let has_ended = (self.unread.is_empty() && self.body.is_end_stream())
+                || self.next(Some(Instant::now())).await?.is_none();
             request
                 .filter(|_| has_ended)
                 .ok_or_else(|| Status::new(Code::InvalidArgument, "this method takes exactly one request"))
@@ -118,7 +120,8 @@ impl Inbox {
                     charge = if let Some(charge) = self.share.charge(Kind::Message, size + MESSAGE_OVERHEAD) {
                         charge
                     } else {
-                        let (began, waiting) = (Instant::now(), Box::pin(self.wait_for_room(size, message.as_ref())));
+                        let began = Instant::now();
+                        let waiting = Box::pin(self.wait_for_room(size, message.as_ref()));
                         let charge = waiting.await.ok_or_else(Status::overloaded)?;
                         start = start.map(|start| start + began.elapsed());
                         charge
@@ -197,9 +200,12 @@ pub(super) fn open<Req, Resp>(
     vigil: Option<Vigil>,
     meter: Option<Meter>,
 ) -> (mpsc::Receiver<Part>, Ending, Receiver<Req>, Sender<Resp>) {
-    let ((parts, body), (forwarded, requests)) = (mpsc::channel(MAX_UNSENT + 1), mpsc::channel(MAX_BACKLOG));
-    let (share, ending) = (Arc::clone(&inbox.share), Ending::default());
-    let (ended, connection) = (share.pools.stopping.child_token(), parts.downgrade());
+    let (parts, body) = mpsc::channel(MAX_UNSENT + 1);
+    let (forwarded, requests) = mpsc::channel(MAX_BACKLOG);
+    let share = Arc::clone(&inbox.share);
+    let ending = Ending::default();
+    let ended = share.pools.stopping.child_token();
+    let connection = parts.downgrade();
     tokio::spawn(ended.clone().run_until_cancelled_owned(async move {
         inbox.forward(forwarded).await;
         let Some(_guard) = vigil.map(Vigil::begin) else { return };

@@ -419,7 +419,7 @@ impl<T: Value> Field for T {
     }
 
     fn element(&self, index: usize) -> Option<Element<'_>> {
-        self.as_element().filter(|_| index == 0)
+        if index == 0 { self.as_element() } else { None }
     }
 }
 
@@ -603,4 +603,5 @@ macro_rules! enumerations {
     )*};
 }
 
-pub(super) use {enumerations, messages};
+pub(super) use enumerations;
+pub(super) use messages;

@@ -47,7 +47,8 @@ impl AddressBook {
         let mut book = Self::default();
         for id in ids {
             let logged = logged(configuration, id);
-            let (given, first) = (given.get(&id).map(String::as_str), first.get(id.as_str()).map(String::as_str));
+            let given = given.get(&id).map(String::as_str);
+            let first = first.get(id.as_str()).map(String::as_str);
             let start = Start { given, first, logged: logged.as_deref(), ..start };
             let open = || MemberAddrs::new(stored.remove(id.as_str()).unwrap_or_default(), start);
             book.members.entry(id).or_insert_with(open);
@@ -117,7 +118,8 @@ impl AddressBook {
         links: &BTreeMap<NodeId, LinkState>,
     ) -> Vec<Move> {
         let find = |(id, entry): (NodeId, &String)| {
-            let (addrs, logged) = (self.members.get(&id)?, MemberAddr::of(entry).addr);
+            let addrs = self.members.get(&id)?;
+            let logged = MemberAddr::of(entry).addr;
             // `member update` gives a member a seat.
             let to = addrs.correction(&logged, Seat::of(entry).is_some())?;
             let start = if id == own {

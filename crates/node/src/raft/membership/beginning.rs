@@ -44,7 +44,8 @@ impl Beginning {
 /// Returns the reason if `restored` waits for its first leader, and must not get it from `other`.
 pub(super) fn conflict(restored: Side, other: Side, names: &SettingNames) -> Option<String> {
     let Side { id, beginning: Beginning(Some(own)), cluster: None } = restored else { return None };
-    let (peer, SettingNames { peers, join, .. }) = (other.id, names);
+    let peer = other.id;
+    let SettingNames { peers, join, .. } = names;
     match (other.beginning.0, other.cluster) {
         (Some(its), _) if its == own => None,
         (_, Some(cluster)) => Some(format!(

@@ -14,7 +14,7 @@ use crate::identity::known_peers::Hello;
 /// Returns the addresses that must be asked before `hello` is accepted.
 pub(crate) fn addrs_to_ask(from: &Endpoint, peer: NodeId, hello: &Hello) -> Vec<String> {
     let known = from.members.known_peers().start_replaced_by(peer.as_str(), hello);
-    known.map(|known| from.members.addrs_of_start(peer, known)).unwrap_or_default()
+    known.map_or_default(|known| from.members.addrs_of_start(peer, known))
 }
 
 /// Stores the start in `hello`, either as the member or as a copy. It is the response of `dialled`, or else a call. The check
@@ -24,9 +24,12 @@ pub(crate) async fn check(from: &Arc<Endpoint>, peer: NodeId, hello: Hello, dial
         let mut checks = from.members.copy_checks.lock();
         Arc::clone(checks.entry(peer).or_default())
     };
-    let (turn, from) = (turn.lock_owned().await, Arc::clone(from));
+    let turn = turn.lock_owned().await;
+    let from = Arc::clone(from);
     let checking = tokio::spawn(async move {
-        let (_turn, members, start) = (turn, &from.members, hello.starts.latest());
+        let _turn = turn;
+        let members = &from.members;
+        let start = hello.starts.latest();
         let Some(known) = members.known_peers().start_replaced_by(peer.as_str(), &hello) else { return };
         let is_copy = tokio::select! {
             is_copy = has_rival(&from, peer, known, &hello, dialled.as_deref()) => is_copy,

@@ -37,7 +37,9 @@ impl Endpoint {
 
     pub(super) fn introduce_settings(&self, headers: &mut HeaderMap) {
         self.members.beginning().introduce(headers);
-        self.quota.iter().for_each(|quota| quota.introduce(headers));
+        if let Some(quota) = &self.quota {
+            quota.introduce(headers);
+        }
         self.members.client_addrs(self.settings.id).introduce(headers);
     }
 }

@@ -1,12 +1,14 @@
 //! Tracks the members of a Raft cluster, their addresses and the links to them.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use hyper::HeaderMap;
+use netbelt_os::lock::Mutex;
+use netbelt_protocols::raft::{Configuration, Member, Seat};
+use netbelt_wire::node_id::NodeId;
 use tokio::sync::watch;
 
 use super::address_book::{AddressBook, Move, logged};
@@ -21,8 +23,6 @@ use crate::net::peer_addrs::is_addr;
 use crate::net::setting_names::SettingNames;
 use crate::peering::hello::{ClientAddrs, hello_in};
 use crate::peering::upgrade::{self, Version};
-use netbelt_protocols::raft::{Configuration, Member, Seat};
-use netbelt_wire::node_id::NodeId;
 
 /// How long the members stay connected to a node that is being removed. This leaves time to commit the removal and, if that node is the
 /// leader, to transfer the leadership.
@@ -70,7 +70,7 @@ struct View {
 
 impl View {
     fn logged(&self, id: NodeId) -> Option<String> {
-        logged(&self.configuration, id).filter(|_| !self.is_catching_up)
+        if self.is_catching_up { None } else { logged(&self.configuration, id) }
     }
 
     /// Returns the members, without the vacant seats.
@@ -160,7 +160,7 @@ impl Members {
     }
 
     fn claims_while_alone(&self) -> Option<&Claims> {
-        self.claims.as_ref().filter(|_| self.is_alone())
+        if self.is_alone() { self.claims.as_ref() } else { None }
     }
 
     /// Returns the reason why this node must not serve, if another cluster has it as a member.
@@ -170,8 +170,11 @@ impl Members {
 
     /// Records and returns a message if this node is alone, and the `headers` of its caller expect another directory at its address.
     pub(crate) fn record_claim(&self, peer: NodeId, headers: &HeaderMap, has_client_ports: bool) -> Option<String> {
-        let (id, own, claims) = (self.id, &self.known_peers, self.claims_while_alone()?);
-        let (hello, callee) = (hello_in(headers)?, upgrade::callee(headers)?);
+        let id = self.id;
+        let own = &self.known_peers;
+        let claims = self.claims_while_alone()?;
+        let hello = hello_in(headers)?;
+        let callee = upgrade::callee(headers)?;
         let cluster = hello.cluster?;
         let is_same_directory = hello.knows.map(|known| known.incarnation == own.incarnation());
         if callee != id {
@@ -187,7 +190,7 @@ impl Members {
             return Some(why);
         }
         // A copy from before the cluster grew has the right incarnation, and a late member may never have met the original.
-        let is_related = own.cluster() == Some(cluster) || own.is_lone_copy() && is_same_directory == Some(true);
+        let is_related = own.cluster() == Some(cluster) || (own.is_lone_copy() && is_same_directory == Some(true));
         let is_old_copy = has_client_ports && is_related && !own.has_had_peer();
         if is_old_copy {
             own.reject_copy();
@@ -228,7 +231,8 @@ impl Members {
 
     /// Returns the reason if a restore separates this node from `peer`, which has sent `headers`. Call it before each handshake.
     pub(crate) fn check_backup(&self, peer: NodeId, headers: &HeaderMap) -> Option<String> {
-        let (known, hello) = (&self.known_peers, hello_in(headers)?);
+        let known = &self.known_peers;
+        let hello = hello_in(headers)?;
         let own = Side { id: self.id, beginning: self.beginning(), cluster: known.cluster() };
         let other = Side { id: peer, beginning: Beginning::in_headers(headers), cluster: hello.cluster };
         let conflict =
@@ -307,7 +311,11 @@ impl Members {
     /// Adopts the result of [`Self::replaced_addrs`] from the node that this one joins.
     pub(crate) fn avoid_addrs(&self, replaced: BTreeMap<String, Vec<String>>) {
         let named = replaced.into_iter().filter_map(|(name, addrs)| Some((name.parse().ok()?, addrs)));
-        self.change_addrs(|view| named.for_each(|(id, addrs)| view.addrs.of(id).avoid(addrs)));
+        self.change_addrs(|view| {
+            for (id, addrs) in named {
+                view.addrs.of(id).avoid(addrs);
+            }
+        });
     }
 
     pub(super) fn record_reached(&self, id: NodeId, addr: &str, start: Boot) {
@@ -340,7 +348,8 @@ impl Members {
     }
 
     pub(super) fn moves(&self) -> Vec<Move> {
-        let (links, view) = (self.links.states(), self.view.borrow());
+        let links = self.links.states();
+        let view = self.view.borrow();
         view.addrs.moves(self.id, &view.configuration, &links)
     }
 

@@ -10,6 +10,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderName};
+use netbelt_wire::defaults::RECONNECT;
+use netbelt_wire::node_id::NodeId;
 
 use super::copies;
 use super::endpoint::{Endpoint, is_at};
@@ -24,8 +26,6 @@ use crate::peering::hello::hello_in;
 use crate::peering::peers::{self, Call, Verdict};
 use crate::peering::upgrade::{Admission, DialError, PeerProtocol, Revoked, Version};
 use crate::reply::{Reply, error};
-use netbelt_wire::defaults::RECONNECT;
-use netbelt_wire::node_id::NodeId;
 
 /// The highest id of a request that the dialler's name has forwarded to the receiver in this term.
 pub(crate) const FORWARDED: HeaderName = HeaderName::from_static("netbelt-forwarded");
@@ -90,7 +90,8 @@ async fn call(addr: &str, from: &Arc<Endpoint>, to: NodeId, lane: LaneKind) -> R
             RaftCall { from, to, addr, lane, handshake: Handshake::new(from.members.known_peers(), to), unchecked };
         peers::dial(addr, from.settings.protocol(), from.dialling(), to, lane, call).await
     };
-    let (first, second) = (OnceLock::new(), OnceLock::new());
+    let first = OnceLock::new();
+    let second = OnceLock::new();
     let dialled = once(&first).await;
     let Some(hello) = first.get() else { return dialled };
     copies::check(from, to, hello.clone(), Some(addr.to_owned())).await;
@@ -130,7 +131,9 @@ impl Call for RaftCall<'_> {
         let verdict = self.handshake.judge(status, headers, members.member_addr(self.to).as_ref());
         if verdict == Verdict::Accept {
             members.record_version(self.to, Version::in_headers(headers));
-            if let Some(hello) = hello.filter(|_| self.lane == LaneKind::Main) {
+            if self.lane == LaneKind::Main
+                && let Some(hello) = hello
+            {
                 members.record_reached(self.to, self.addr, hello.starts.latest());
             }
             if let Some(forwarded) = parse_header::<u64>(headers, &FORWARDED).filter(|id| *id < u64::MAX / 2) {

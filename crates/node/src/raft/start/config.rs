@@ -52,7 +52,8 @@ pub enum Notice {
 pub type Notify = Arc<dyn Fn(Notice) + Send + Sync>;
 
 pub fn timing(id: NodeId, heartbeat: Duration, election_timeout: RangeInclusive<Duration>) -> raft::Config {
-    let (batch_delay, note_commit) = (BATCH_DELAY, COMMIT_RECORD_DELAY);
+    let batch_delay = BATCH_DELAY;
+    let note_commit = COMMIT_RECORD_DELAY;
     raft::Config { heartbeat, election_timeout, batch_delay, note_commit, ..raft::Config::new(id, 0, []) }
 }
 

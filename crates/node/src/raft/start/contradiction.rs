@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_protocols::raft::{Contradiction, Index};
+use netbelt_protocols::replicated::{Application, Replicated};
+
 use crate::net::driver::Handle;
 use crate::raft::store::first_contact::FirstContact;
 use crate::runtime::site::Tasks;
-use netbelt_protocols::raft::{Contradiction, Index};
-use netbelt_protocols::replicated::{Application, Replicated};
 
 /// A leader normally reaches a restarted node within this time.
 const FIRST_CONTACT: Duration = Duration::from_secs(1);
@@ -20,7 +21,9 @@ pub(super) fn spawn<A: Application>(
     is_store: bool,
     halt: impl FnOnce(String) + Send + 'static,
 ) {
-    let (unmatched, held, freeze) = (machine.clone(), contact.hold(), tasks.freeze.clone());
+    let unmatched = machine.clone();
+    let held = contact.hold();
+    let freeze = tasks.freeze.clone();
     tasks.spawn(async move {
         wait_for_match(unmatched).await;
         drop(held);

@@ -37,13 +37,16 @@ pub(super) fn set_first(machine: &mut Replicated<impl Served>, quota: Option<&Qu
 
 /// Starts the tasks that compact the log on a full disk, and that update the limits.
 pub(super) fn spawn<A: Served>(tasks: &Tasks, handle: &Handle<Replicated<A>>, info: &NodeInfo, api: &Arc<RaftApi<A>>) {
-    let (machine, compacting) = (handle.clone(), Arc::clone(api));
+    let machine = handle.clone();
+    let compacting = Arc::clone(api);
     let snapshot_bytes = async move || machine.inspect(|machine| machine.application().snapshot_bytes()).await;
     tasks.spawn(full_disk::compact(info.reserve.clone(), snapshot_bytes, async move || compacting.compact().await));
     let Some(quota) = info.quota.clone() else { return };
     let compacting = Arc::clone(api);
     let compact = async move || compacting.compact().await;
-    let (own, disk, links) = (Arc::clone(&quota), info.disk.clone(), info.members.links().clone());
+    let own = Arc::clone(&quota);
+    let disk = info.disk.clone();
+    let links = info.members.links().clone();
     tasks.spawn(upkeep::follow_volume(Arc::clone(&quota), disk.clone(), links.clone()));
     let update = move |machine: &mut Replicated<A>, usage: &Usage| {
         links.announce_spare_disk(set_limits(machine, usage, &own, disk.space()));

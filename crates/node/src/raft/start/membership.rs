@@ -9,6 +9,11 @@ use std::time::Duration;
 
 use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
+use netbelt_client::http::connection::Client;
+use netbelt_protocols::raft::Configuration;
+use netbelt_protocols::replicated::{Application, Replicated};
+use netbelt_wire::defaults::{CONNECT_TIMEOUT, JOIN_PAUSE, RECONNECT, REQUEST_TIMEOUT};
+use netbelt_wire::node_id::NodeId;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -27,11 +32,6 @@ use crate::raft::membership::{Endpoint, Members, keep_up};
 use crate::raft::store::figures::Served;
 use crate::runtime::site::Tasks;
 use crate::runtime::waiting::{ProgressLog, wait_for_founding};
-use netbelt_client::http::connection::Client;
-use netbelt_protocols::raft::Configuration;
-use netbelt_protocols::replicated::{Application, Replicated};
-use netbelt_wire::defaults::{CONNECT_TIMEOUT, JOIN_PAUSE, RECONNECT, REQUEST_TIMEOUT};
-use netbelt_wire::node_id::NodeId;
 
 const WARNING_CHECK: Duration = Duration::from_secs(1);
 
@@ -143,7 +143,8 @@ pub(super) struct Joiner {
 impl Joiner {
     /// Repeats the request until this node is in the member list and knows a leader. Without a known leader, the list could be outdated.
     pub(super) async fn join<A: Application>(&self, node: Handle<Replicated<A>>) -> Result<Notice, Stopped> {
-        let (id, known) = (self.endpoint.settings.id, self.endpoint.members.known_peers());
+        let id = self.endpoint.settings.id;
+        let known = self.endpoint.members.known_peers();
         if !self.endpoint.members.is_empty() {
             tracing::info!("{} has no effect, because {id} already belongs to a cluster", known.names().join);
         }
@@ -162,7 +163,8 @@ impl Joiner {
         node: &Handle<Replicated<A>>,
         joined: impl Future<Output = Result<(), Stopped>>,
     ) -> Result<(), Stopped> {
-        let (mut joined, mut progress) = (pin!(joined), ProgressLog::default());
+        let mut joined = pin!(joined);
+        let mut progress = ProgressLog::default();
         let mut added = None;
         loop {
             let is_receiving = node.inspect(|machine| machine.raft().leader().is_some()).await?;
@@ -185,13 +187,15 @@ impl Joiner {
     /// Sends one join request, unless this node already knows the members. Logs the outcome. `added` gets the message of a request that
     /// was committed. A further request could only undo a removal.
     async fn attempt(&self, is_receiving: bool, added: &mut Option<String>, progress: &mut ProgressLog) {
-        let (at, id, known) = (&self.at, self.endpoint.settings.id, self.endpoint.members.known_peers());
+        let at = &self.at;
+        let id = self.endpoint.settings.id;
+        let known = self.endpoint.members.known_peers();
         if is_receiving && known.cluster().is_some() {
             return; // the data can take minutes, and the member list comes with them
         }
         if !self.endpoint.members.may_join() {
             known.refused_by(at, None);
-            let why = known.refusal().map(|why| format!(": {why}")).unwrap_or_default();
+            let why = known.refusal().map_or_default(|why| format!(": {why}"));
             return progress.report(&format!("{id} waits for the leader of its cluster{why}"), why.is_empty());
         }
         if let Some(removal) = known.removal() {
@@ -240,7 +244,8 @@ impl Joiner {
         let mut headers = vec![(APPLIES, STORE_FORMAT.to_string())];
         headers.extend(settings.token.clone().map(|token| (api::TOKEN, token)));
         // Wait slightly longer than the remote node's own timeout, so that its error response can arrive.
-        let (body, timeout) = (Bytes::from(body.to_string()), REQUEST_TIMEOUT + JOIN_PAUSE);
+        let body = Bytes::from(body.to_string());
+        let timeout = REQUEST_TIMEOUT + JOIN_PAUSE;
         let answer = client.ask(Method::POST, "/members", body, &headers, timeout).await?;
         let json: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         let founders = BTreeMap::<String, String>::deserialize(&json["founders"]).ok();

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use netbelt_protocols::raft::Record;
 use netbelt_protocols::replicated::{Event, PROTOCOL, Replicated};
+use netbelt_wire::node_id::NodeId;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::DropGuard;
 
@@ -31,7 +32,6 @@ use crate::runtime::loading::Loading;
 use crate::runtime::reach::{guess_advertised_addr, warn_if_unreachable};
 use crate::runtime::site::{Node, Site, Tasks};
 use crate::runtime::storage::{first_request, halt_reason, reserve, start_writer};
-use netbelt_wire::node_id::NodeId;
 
 /// Lets the disk writer recognise the start and the end of a snapshot. A complete snapshot makes all earlier log records obsolete.
 pub(crate) const RECORDS: RecordKind<Record> = RecordKind {
@@ -70,7 +70,8 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     config.raft.window.bytes = Budget::of_process().window(config.raft.window.bytes);
     let settings = settings(&site, &config, released.is_some().then_some(site.program));
     let loaded = load::<A>(&site, &config, settings.service.is_none())?;
-    let (path, listens_until) = (loaded.dir.path().to_owned(), loaded.listens_until);
+    let path = loaded.dir.path().to_owned();
+    let listens_until = loaded.listens_until;
     let Opened { machine, writer, endpoint, info } = open(&site, &config, settings, loaded, released)?;
 
     let listeners = Listeners::default();
@@ -79,14 +80,16 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     let (driver, handle) = Driver::new(machine, entropy()?, site.busy_poll, writer, links.clone(), on_event);
     links.measure_for(&handle, config.raft.heartbeat);
 
-    let (tasks, halted) = (site.tasks(), Halted::default());
+    let tasks = site.tasks();
+    let halted = Halted::default();
     spawn_warnings(&tasks, &handle, &site, &config);
     spawn_membership(&tasks, &handle, &endpoint, path, listens_until);
     let api = Arc::new(RaftApi::new(handle.clone(), info.clone(), &listeners, Arc::clone(&endpoint), halted.clone()));
     tasks.spawn(request_ids::store_bound(Arc::clone(&endpoint)));
     limits::spawn(&tasks, &handle, &info, &api);
     if let Some(at) = config.join {
-        let (joiner, handle) = (membership::Joiner { at, endpoint, program: site.program }, handle.clone());
+        let joiner = membership::Joiner { at, endpoint, program: site.program };
+        let handle = handle.clone();
         tasks.spawn(async move { joiner.join(handle).await.inspect(|joined| notify(*joined)) });
     }
 
@@ -225,12 +228,14 @@ fn launch<A: Served>(
     driver: Driver<Replicated<A>, Links<NodeId>, Writer<Record>, impl FnMut(Event<A::Reply>) + Send + 'static>,
     routes: impl AsyncHandler,
 ) -> Node {
-    let (ended, connected) = (tasks.until_end(std::future::pending::<()>()), Arc::clone(&api));
+    let ended = tasks.until_end(std::future::pending::<()>());
+    let connected = Arc::clone(&api);
     tokio::spawn(async move {
         ended.await;
         connected.disconnect_peers();
     });
-    let (watchers, disk) = (listeners.clone(), info.disk);
+    let watchers = listeners.clone();
+    let disk = info.disk;
     let on_stop = async move {
         watchers.dismiss_watchers();
         api.transfer_leadership(None).await;
@@ -239,7 +244,8 @@ fn launch<A: Served>(
             watchers.give_up();
         }
     };
-    let (failing, is_store) = (tasks.clone(), info.settings.service.is_none());
+    let failing = tasks.clone();
+    let is_store = info.settings.service.is_none();
     let halt = move |reason: String| {
         tracing::error!("{reason}. Rejecting all requests until the node has stopped"); // the other nodes continue without this node
         drop(halted.set(reason.clone()));

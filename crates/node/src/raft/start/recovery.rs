@@ -32,7 +32,9 @@ pub(super) fn recover<A: Application>(
     dir: &mut DataDir,
 ) -> Result<(Log, Replicated<A>, KnownPeers), Error> {
     let mut known = site.known_peers(dir)?;
-    if let Some(backup) = dir.backup().filter(|_| known.cluster().is_none()) {
+    if let Some(backup) = dir.backup()
+        && known.cluster().is_none()
+    {
         restored::check_memory(dir.path(), backup.memory)?;
     }
     let (mut log, mut machine) = load::<A>(config, dir)?;
@@ -80,7 +82,9 @@ pub(super) fn open_addrs(
     known: &KnownPeers,
     configuration: &Configuration,
 ) -> AddressBook {
-    let (stored, own, mut given) = (known.addrs(), config.advertised().unwrap_or_default(), config.peers.clone());
+    let stored = known.addrs();
+    let own = config.advertised().unwrap_or_default();
+    let mut given = config.peers.clone();
     // A directory that has only changed its disk is no clone, and its options may be stale.
     let is_at_same_addr = !own.is_empty()
         && match stored.get(site.id.as_str()).and_then(|own| own.reported.as_ref()) {
@@ -91,7 +95,7 @@ pub(super) fn open_addrs(
             }
         };
     let start = Start { is_hint: site.is_etcd, moved: site.moved, is_at_same_addr, ..Start::default() };
-    given.extend(site.moved.then_some((site.id, own)).filter(|_| !is_at_same_addr));
+    given.extend((site.moved && !is_at_same_addr).then_some((site.id, own)));
     AddressBook::open(stored, &given, dir.first_members(), configuration, start)
 }
 
@@ -127,7 +131,7 @@ fn set_restored_members(
         )));
     }
     let members = voters(dir.first_members(), &place, |_| None)?;
-    if !dir.is_founding() && raft.configuration().contains(site.id) || members == *raft.configuration() {
+    if (!dir.is_founding() && raft.configuration().contains(site.id)) || members == *raft.configuration() {
         return Ok(false);
     }
     let mut batch = Batch::new();
@@ -166,7 +170,8 @@ fn check_members(
     if !site.is_etcd && !awaits_joiners && stored.iter().eq(dir.first_members().keys()) {
         return Err(Error::OtherMembers { dir: dir.path().to_owned(), stored, given, term: 0 });
     }
-    let (unknown, members) = (given.join(", "), stored.join(", "));
+    let unknown = given.join(", ");
+    let members = stored.join(", ");
     let join = site.names.join;
     tracing::warn!(
         "{name} names {unknown}, but the members of this cluster are {members}. Ignoring {unknown}; a new member needs {join}"
@@ -213,8 +218,9 @@ pub fn read(remains: &Remains) -> Result<LogContents, Error> {
     let id: NodeId =
         remains.id().parse().map_err(|source| Error::Members { place: remains.id().to_owned(), source })?;
     let initial = voters(remains.first_members(), remains.id(), |_| None)?;
-    let (config, dir, mut applied) =
-        (raft::Config { initial, ..raft::Config::new(id, 0, []) }, &remains.log(), Index(0));
+    let config = raft::Config { initial, ..raft::Config::new(id, 0, []) };
+    let dir = &remains.log();
+    let mut applied = Index(0);
     // A snapshot covers only committed entries, so even an incomplete snapshot proves that its last entry is committed.
     let on_record = |record: &Record| {
         if let Record::SnapshotBegin(checkpoint) = record {

@@ -43,7 +43,8 @@ impl<S: JsonMachine> Served for InJson<S> {}
 
 impl Served for KeyValue {
     fn figures(&self) -> Figures {
-        let (store, sessions) = (self.state().store(), self.state().sessions());
+        let store = self.state().store();
+        let sessions = self.state().sessions();
         Figures {
             keys: store.len(),
             leases: store.leases().count(),

@@ -1,16 +1,16 @@
 //! The span of the store's history, as `/status` and `/metrics` show it.
 
-use netbelt_os::lock::Mutex;
 use std::collections::VecDeque;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
+use netbelt_client::documents::HistorySpan;
+use netbelt_os::lock::Mutex;
 use netbelt_protocols::kv::Store;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::metrics::{Metric, gauge};
-use netbelt_client::documents::HistorySpan;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_SAMPLES: usize = 4096;
@@ -98,8 +98,12 @@ mod tests {
 
     #[test]
     fn age_is_never_overstated_and_stays_close() {
-        let (ages, start, count) = (Ages::default(), Instant::now(), 3 * MAX_SAMPLES as u64);
-        (0..count).for_each(|second| ages.add(10 * second, start + Duration::from_secs(second)));
+        let ages = Ages::default();
+        let start = Instant::now();
+        let count = 3 * MAX_SAMPLES as u64;
+        for second in 0..count {
+            ages.add(10 * second, start + Duration::from_secs(second));
+        }
         let age = |version| ages.of(version, start + Duration::from_secs(count)).as_secs();
         assert_eq!([0, 10 * (count - 300), 10 * (count - 300) + 1, 10 * count].map(age), [count, 300, 299, 0]);
         assert!(ages.samples().len() <= MAX_SAMPLES);

@@ -1,12 +1,12 @@
 //! This node's copy of the queues of the locks that have requests here. It follows the history, so a change wakes only the waiters that it
 //! concerns, and a waiter finds the contender before it without a scan. The copy never decides that a contender holds its lock.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_os::lock::Mutex;
 use netbelt_protocols::kv::lock::{self, Place};
 use netbelt_protocols::kv::record::{Item, Record};
 use netbelt_protocols::kv::state::State;
@@ -143,17 +143,22 @@ impl Table {
 
     /// Applies the changes since the previous call.
     fn follow(&mut self, store: &KeyValue) {
-        let (state, version) = (store.state(), store.version());
+        let state = store.state();
+        let version = store.version();
         if !self.queues.is_empty() && version != self.version && !self.scan(state, version) {
             for queue in self.queues.values_mut() {
                 queue.is_complete = false;
-                std::mem::take(&mut queue.contenders).into_values().flatten().for_each(|token| token.cancel());
+                for token in std::mem::take(&mut queue.contenders).into_values().flatten() {
+                    token.cancel();
+                }
             }
         }
         self.version = version;
         let leases = (state.store().leases().clock(), state.store().leases().count());
         if std::mem::replace(&mut self.leases, leases) != leases {
-            std::mem::take(&mut self.unattached).iter().for_each(|contender| self.update(state, contender));
+            for contender in &std::mem::take(&mut self.unattached) {
+                self.update(state, contender);
+            }
         }
     }
 
@@ -200,7 +205,9 @@ impl Table {
                 return None;
             }
             let all = state.contenders(lock::name_of(&own.key)?, state.store().version())?;
-            all.iter().for_each(|item| self.update(state, &Contender::of(item)));
+            for item in &all {
+                self.update(state, &Contender::of(item));
+            }
         }
         let queue = self.queue_of(&own.key)?;
         queue.is_complete = true;
@@ -259,7 +266,9 @@ mod tests {
     fn store_with(count: i64) -> KeyValue {
         let mut store = KeyValue::default();
         request(&mut store, Request::SwitchTo4);
-        (1..=count).for_each(|number| enter(&mut store, b"a", number));
+        for number in 1..=count {
+            enter(&mut store, b"a", number);
+        }
         store
     }
 
@@ -296,10 +305,13 @@ mod tests {
     #[test]
     fn snapshot_wakes_the_waiter_with_or_without_the_history() {
         for is_compacted in [false, true] {
-            let (mut follower, mut leader) = (store_with(2), store_with(2));
+            let mut follower = store_with(2);
+            let mut leader = store_with(2);
             let (mut table, tokens) = watch_all(&follower);
             request(&mut leader, Request::Revoke(lease(1)));
-            (3..6).for_each(|number| enter(&mut leader, b"b", number));
+            for number in 3..6 {
+                enter(&mut leader, b"b", number);
+            }
             if is_compacted {
                 let version = leader.version();
                 request(&mut leader, Request::Compact(version));
@@ -312,7 +324,8 @@ mod tests {
 
     #[test]
     fn queue_is_copied_only_for_a_second_request() {
-        let (store, mut table) = (store_with(2), Table::default());
+        let store = store_with(2);
+        let mut table = Table::default();
         let [first, second] = &contenders(&store, b"a")[..] else { panic!("two contenders") };
         for expected in [None, Some(Place::Behind(first.clone()))] {
             table.open(b"a");
@@ -335,10 +348,15 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
         fn copy_agrees_with_the_store(actions in vec((0..10, 0..2_usize, 1..6_i64, any::<bool>()), 60)) {
-            let (mut store, mut table, mut waiters) = (store_with(0), Table::default(), Vec::<(Item, CancellationToken)>::new());
-            NAMES.iter().chain(&NAMES).for_each(|name| table.open(name));
+            let mut store = store_with(0);
+            let mut table = Table::default();
+            let mut waiters = Vec::<(Item, CancellationToken)>::new();
+            for name in NAMES.iter().chain(&NAMES) {
+                table.open(name);
+            }
             for (action, name, number, ends_batch) in actions {
-                let (key, version) = (lock::key(NAMES[name], lease(number)), store.version());
+                let key = lock::key(NAMES[name], lease(number));
+                let version = store.version();
                 match action {
                     0 => request(&mut store, Request::Revoke(lease(number))),
                     1 => request(&mut store, Request::Txn(Op::Put(Put::new(key, Bytes::new())).into())),

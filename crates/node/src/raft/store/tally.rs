@@ -1,7 +1,6 @@
 //! Counts a node's leaders and the outcomes of its writes, for etcd's metrics.
 
 use netbelt_os::lock::Mutex;
-
 use netbelt_wire::node_id::NodeId;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;

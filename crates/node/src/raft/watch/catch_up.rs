@@ -88,7 +88,10 @@ impl CatchUp {
                 Searched::Pending => return Next::Pending,
                 // Another reason, such as a proof, can have moved the watcher past the result.
                 Searched::Found { through, .. } => attempt.through = through.max(first - 1),
-                Searched::TooCostly => (self.scan_through, self.attempt) = (attempt.through, None),
+                Searched::TooCostly => {
+                    self.scan_through = attempt.through;
+                    self.attempt = None;
+                }
             }
         }
         match self.attempt.as_deref() {
@@ -136,8 +139,11 @@ mod tests {
             Action::Write(success) => Request::Txn(Txn { success, ..Txn::default() }),
             Action::Compact(kept) => Request::Compact(state.store().version().saturating_sub(kept)),
             Action::Restore => {
-                let (view, mut restorer) = (state.open_view(), Restorer::default());
-                std::iter::from_fn(|| state.next_chunk(view)).for_each(|chunk| restorer.push(chunk).unwrap());
+                let view = state.open_view();
+                let mut restorer = Restorer::default();
+                for chunk in std::iter::from_fn(|| state.next_chunk(view)) {
+                    restorer.push(chunk).unwrap();
+                }
                 state.close_view(view);
                 return state.replace(restorer.finish().unwrap());
             }
@@ -147,9 +153,12 @@ mod tests {
 
     /// Returns a store whose key `a` has `count` versions, each followed by one with `gap` other keys.
     fn spaced(count: usize, gap: usize) -> State {
-        let (mut state, others) = (new_state(), (0..gap).map(|number| put(&format!("z{number}"))).collect::<Vec<_>>());
+        let mut state = new_state();
+        let others = (0..gap).map(|number| put(&format!("z{number}"))).collect::<Vec<_>>();
         for _ in 0..count {
-            [vec![put("a")], others.clone()].into_iter().for_each(|ops| perform(&mut state, Action::Write(ops)));
+            for ops in [vec![put("a")], others.clone()] {
+                perform(&mut state, Action::Write(ops));
+            }
         }
         state
     }
@@ -180,8 +189,11 @@ mod tests {
             (back, capacity, slice) in (0..100_u64, 1..20_usize, 0..60_usize),
         ) {
             let mut state = new_state();
-            before.into_iter().for_each(|action| perform(&mut state, action));
-            let (last, mut meanwhile) = (state.store().version(), meanwhile.into_iter());
+            for action in before {
+                perform(&mut state, action);
+            }
+            let last = state.store().version();
+            let mut meanwhile = meanwhile.into_iter();
             let mut after = last.saturating_sub(back);
             while after < last {
                 let mut search = Search::new(span.clone(), after + 1..=last, capacity, usize::MAX);
@@ -190,7 +202,9 @@ mod tests {
                         Searched::Found { versions, through } => break (versions, through),
                         pending => prop_assert_eq!(pending, Searched::Pending),
                     }
-                    meanwhile.next().into_iter().for_each(|action| perform(&mut state, action));
+                    if let Some(action) = meanwhile.next() {
+                        perform(&mut state, action);
+                    }
                 };
                 prop_assert!(versions.len() <= capacity && (after + 1..=last).contains(&through));
                 let changes = state.store().changes();
@@ -207,9 +221,14 @@ mod tests {
 
     #[test]
     fn steps_of_one_key_are_searched_in_slices_and_in_several_passes() {
-        let (state, span) = (spaced(MAX_FOUND + 10, 30), Span::Key("a".into()));
-        let (mut catch_up, slots, last) = (CatchUp::default(), Slots::default(), state.store().version());
-        let (mut first, mut pauses, mut passes) = (1, 0, Vec::new());
+        let state = spaced(MAX_FOUND + 10, 30);
+        let span = Span::Key("a".into());
+        let mut catch_up = CatchUp::default();
+        let slots = Slots::default();
+        let last = state.store().version();
+        let mut first = 1;
+        let mut pauses = 0;
+        let mut passes = Vec::new();
         while first <= last {
             match catch_up.next((state.store(), &slots), &span, (first, last), &mut 100) {
                 Next::Pending => pauses += 1,
@@ -227,7 +246,10 @@ mod tests {
 
     #[test]
     fn watcher_of_a_busy_key_searches_once_and_then_scans() {
-        let (state, mut catch_up, slots, mut work) = (spaced(500, 1), CatchUp::default(), Slots::default(), 10_000);
+        let state = spaced(500, 1);
+        let mut catch_up = CatchUp::default();
+        let slots = Slots::default();
+        let mut work = 10_000;
         for first in [1, 300, 600] {
             let next = catch_up.next((state.store(), &slots), &Span::Key("a".into()), (first, 1000), &mut work);
             assert!(matches!(next, Next::Run(from, 1000) if from == first));
@@ -237,11 +259,13 @@ mod tests {
 
     #[test]
     fn watcher_scans_while_all_slots_are_taken() {
-        let (state, slots) = (spaced(2, 100), Slots::default());
+        let state = spaced(2, 100);
+        let slots = Slots::default();
         let searches = |catch_up: &mut CatchUp| {
             matches!(catch_up.next((state.store(), &slots), &Span::Key("a".into()), (1, 4), &mut 100), Next::Only(..))
         };
-        let (mut others, mut late) = ([(); MAX_SEARCHES].map(|()| CatchUp::default()), CatchUp::default());
+        let mut others = [(); MAX_SEARCHES].map(|()| CatchUp::default());
+        let mut late = CatchUp::default();
         assert!(others.iter_mut().all(searches) && !searches(&mut late));
         others[0].end_search();
         assert!(searches(&mut late));

@@ -1,9 +1,9 @@
 //! Runs the rounds of a hub. A round queues up with the machine's other inputs, so writes go on however much there is to send.
 
-use netbelt_os::lock::Mutex;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
+use netbelt_os::lock::Mutex;
 use netbelt_protocols::kv::StoreNode;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;

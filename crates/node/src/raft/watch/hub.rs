@@ -196,7 +196,8 @@ impl<S: Stream> Hub<S> {
     /// Skips the changes that no watcher needs. The hub does not scan without watchers, so this precedes each new watcher.
     pub(crate) fn skip_unwatched(&mut self, published: u64) {
         if !self.has_watchers() {
-            (self.registry.scanned, self.registry.scanned_steps) = (self.registry.scanned.max(published), 0);
+            self.registry.scanned = self.registry.scanned.max(published);
+            self.registry.scanned_steps = 0;
         }
     }
 
@@ -219,7 +220,7 @@ impl<S: Stream> Hub<S> {
     }
 
     pub(crate) fn has_work(&self, published: u64) -> bool {
-        self.can_serve() || self.has_watchers() && self.registry.scanned < published
+        self.can_serve() || (self.has_watchers() && self.registry.scanned < published)
     }
 
     /// Does a bounded part of the work. No change after the version `published` is sent.
@@ -260,16 +261,20 @@ impl<S: Stream> Hub<S> {
         if *scanned >= published {
             return;
         }
-        let (mut woken, mut work, mut through) = (Vec::new(), 0, published);
+        let mut woken = Vec::new();
+        let mut work = 0;
+        let mut through = published;
         let mut count = std::mem::take(scanned_steps);
         match changes.steps_from(*scanned, count) {
             Ok(steps) => {
                 for step in steps.take_while(|step| step.version() <= published) {
                     if step.version() - 1 > *scanned {
-                        (*scanned, count) = (step.version() - 1, 0);
+                        *scanned = step.version() - 1;
+                        count = 0;
                     }
                     if work >= ROUND_WORK {
-                        (through, *scanned_steps) = (*scanned, count);
+                        through = *scanned;
+                        *scanned_steps = count;
                         break;
                     }
                     count += 1;
@@ -294,7 +299,8 @@ impl<S: Stream> Hub<S> {
 
     /// Brings `ready`, `waiting` and `needs` up to date with a stream.
     fn schedule(&mut self, id: u64) {
-        let (entry, scanned) = (entry(&mut self.streams, id), self.registry.scanned);
+        let entry = entry(&mut self.streams, id);
+        let scanned = self.registry.scanned;
         if !entry.is_ready && entry.held.is_none() && entry.stream.has_work(scanned) {
             entry.is_ready = true;
             self.ready.push_back(id);

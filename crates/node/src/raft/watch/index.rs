@@ -52,7 +52,8 @@ impl Group {
         catch_up: &'a mut CatchUp,
         work: &mut usize,
     ) -> Next<'a> {
-        let (mut run, kept) = (self.run_from(after.saturating_add(1)), store.changes().kept_version());
+        let mut run = self.run_from(after.saturating_add(1));
+        let kept = store.changes().kept_version();
         if let Some((first, _)) = run.filter(|(first, _)| *first <= kept) {
             match store.prove_unchanged(span, first - 1, &mut catch_up.proof, work) {
                 Ok(None) => return Next::Pending,
@@ -149,7 +150,9 @@ impl Index {
 
     /// Records that these versions may have changed any key.
     pub(super) fn record_gap(&mut self, versions: (u64, u64), woken: &mut Vec<(Address, u64)>) {
-        self.anchors.values_mut().flat_map(BTreeMap::values_mut).for_each(|group| group.record(versions, woken));
+        for group in self.anchors.values_mut().flat_map(BTreeMap::values_mut) {
+            group.record(versions, woken);
+        }
     }
 }
 
@@ -185,7 +188,8 @@ mod tests {
     proptest! {
         #[test]
         fn change_wakes_exactly_the_watchers_of_its_key(spans in prop::collection::vec(span(), 0..30), key in key()) {
-            let (mut index, mut woken) = (Index::default(), Vec::new());
+            let mut index = Index::default();
+            let mut woken = Vec::new();
             for (id, span) in (0..).zip(&spans) {
                 index.join(span, 0);
                 index.group(span).idle.insert((0, id));
@@ -194,7 +198,9 @@ mod tests {
             woken.sort_unstable();
             let matching = (0..).zip(&spans).filter(|(_, span)| span.contains(&key));
             prop_assert_eq!(woken, matching.map(|(id, _)| ((0, id), 7)).collect::<Vec<_>>());
-            (0..).zip(&spans).for_each(|(id, span)| index.leave(span, (0, id)));
+            for (id, span) in (0..).zip(&spans) {
+                index.leave(span, (0, id));
+            }
             prop_assert!(index.is_empty() && index.lengths.is_empty());
         }
     }
@@ -202,7 +208,9 @@ mod tests {
     #[test]
     fn watchers_of_other_prefixes_cost_nothing() {
         let mut index = Index::default();
-        (1000..9999).for_each(|number| index.join(&Span::prefix(format!("pods/{number}").into()), 0));
+        for number in 1000..9999 {
+            index.join(&Span::prefix(format!("pods/{number}").into()), 0);
+        }
         assert_eq!(index.record(b"pods/1234/status", 1, &mut Vec::new()), 3);
     }
 }

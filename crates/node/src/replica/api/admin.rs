@@ -15,6 +15,9 @@ use std::time::Duration;
 
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
+use netbelt_protocols::replica::{Answer, Ask, Replica, RoleName};
+use netbelt_wire::defaults::REPLICA_LAG;
+use netbelt_wire::node_id::NodeId;
 use serde::Deserialize;
 use serde_json::json as object;
 
@@ -22,9 +25,6 @@ use super::node::ReplicaApi;
 use crate::http::exchange::request::{Parameters, from_json, node_id};
 use crate::http::monitoring::monitor::{self, health_status};
 use crate::reply::{Refusal, Reply, json};
-use netbelt_protocols::replica::{Answer, Ask, Replica, RoleName};
-use netbelt_wire::defaults::REPLICA_LAG;
-use netbelt_wire::node_id::NodeId;
 
 /// Load balancers poll `/leader`, so it waits less than a read.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -41,9 +41,11 @@ pub(super) async fn leader(node: &ReplicaApi) -> Result<Reply, Refusal> {
 pub(super) async fn replica(node: &ReplicaApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["lag"])?;
     let most = parameters.get("lag").map_or(Ok(REPLICA_LAG), size)?;
-    let (now, halted) = (node.info.clock(), node.machine.halted.get().cloned());
+    let now = node.info.clock();
+    let halted = node.machine.halted.get().cloned();
     let of = move |machine: &Replica| {
-        let (behind, ms) = (machine.lag_bytes(), machine.lag(now.read()));
+        let behind = machine.lag_bytes();
+        let ms = machine.lag(now.read());
         let why = match (machine.role(), machine.leader()) {
             (RoleName::Leader, _) => Some("this node is the leader".to_owned()),
             (RoleName::Follower | RoleName::Candidate, None) => Some("this node has no leader".to_owned()),
@@ -120,7 +122,8 @@ pub(super) async fn verify(node: &ReplicaApi, request: &Request<Incoming>) -> Re
             let peers = node.machine.inspect(|machine| machine.peers().map(|peer| peer.0).collect::<Vec<_>>()).await?;
             let names = peers.iter().filter(|peer| !followers.contains_key(*peer)).map(|peer| peer.as_str().to_owned());
             let silent: Vec<_> = names.chain(node.info.roster.unnamed().into_keys()).collect();
-            let (complete, same) = (silent.is_empty(), verdict(followers.values().copied(), silent.is_empty()));
+            let complete = silent.is_empty();
+            let same = verdict(followers.values().copied(), silent.is_empty());
             let followers: Vec<_> =
                 followers.iter().map(|(id, same)| object!({ "id": id.as_str(), "same": same })).collect();
             let hash = hash.to_string();

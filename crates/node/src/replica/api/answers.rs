@@ -1,11 +1,11 @@
 //! Converts the replica machine's errors into HTTP error responses.
 
 use hyper::StatusCode;
+use netbelt_protocols::replica::RequestError;
 use serde_json::{Value, json};
 
 use super::node::ReplicaApi;
 use crate::reply::Refusal;
-use netbelt_protocols::replica::RequestError;
 
 impl ReplicaApi {
     /// Builds the error response for a request that failed or did not complete.

@@ -4,6 +4,8 @@ use std::borrow::Cow;
 
 use hyper::body::{Bytes, Incoming};
 use hyper::{Request, StatusCode};
+use netbelt_protocols::kv::command::{Condition, EncodedRequest, Operation, Outcome, SessionRequest};
+use netbelt_protocols::replica::{Answer, Ask};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
@@ -13,8 +15,6 @@ use crate::bulk::writers::Counts;
 use crate::http::exchange::request::Parameters;
 use crate::kv::keys::{checked_key, checked_value, condition_of};
 use crate::reply::{Refusal, Reply, json};
-use netbelt_protocols::kv::command::{Condition, EncodedRequest, Operation, Outcome, SessionRequest};
-use netbelt_protocols::replica::{Answer, Ask};
 
 pub(crate) const MAX_LINES: usize = 1000;
 /// Further batches wait, so that the writes of other clients fit into the machine's queue.
@@ -49,7 +49,9 @@ fn any_value<'de, D: Deserializer<'de>>(value: D) -> Result<Option<&'de RawValue
 pub(super) async fn write(node: &ReplicaApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let parameters = Parameters::parse(head.uri.query(), &["term", "min-version", "timeout"])?;
-    let (term, timeout, condition) = (term_of(&parameters)?, parameters.timeout()?, condition_of(&head.headers)?);
+    let term = term_of(&parameters)?;
+    let timeout = parameters.timeout()?;
+    let condition = condition_of(&head.headers)?;
     if !matches!(condition, None | Some(Condition::Absent)) {
         return Err(Refusal::bad_request("the only condition for several keys is If-None-Match: *"));
     }
@@ -78,7 +80,8 @@ pub(super) async fn write(node: &ReplicaApi, request: Request<Incoming>) -> Resu
 
 /// Returns the writes of `body`. With a `condition`, existing keys stay, so a deletion only counts as kept.
 fn parse(body: &Bytes, condition: Option<&Condition>) -> Result<(Vec<EncodedRequest>, Counts), Refusal> {
-    let (mut writes, mut counts) = (Vec::new(), Counts::default());
+    let mut writes = Vec::new();
+    let mut counts = Counts::default();
     for (number, line) in (1..).zip(serde_json::Deserializer::from_slice(body).into_iter::<Line<'_>>()) {
         let invalid = |why: &str| Refusal::bad_request(&format!("line {number}: {why}"));
         if number > MAX_LINES {

@@ -17,7 +17,10 @@ const MAX_AGE: &str = "600";
 /// Returns true if the request comes from a page whose origin is in `allowed`, where `*` stands for all.
 pub(super) fn permits<B>(request: &Request<B>, allowed: &[String]) -> bool {
     let mut origins = request.headers().get_all(ORIGIN).iter();
-    let Some(origin) = origins.next().filter(|_| origins.next().is_none()) else { return false };
+    let Some(origin) = origins.next() else { return false };
+    if origins.next().is_some() {
+        return false;
+    }
     allowed.iter().any(|allowed| allowed == "*" || is_same_origin(origin.as_bytes(), allowed.as_bytes()))
 }
 

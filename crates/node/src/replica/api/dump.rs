@@ -4,6 +4,9 @@
 use hyper::Request;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::HeaderValue;
+use netbelt_client::http::CURRENT;
+use netbelt_protocols::replica::{Replica, RoleName};
+use netbelt_wire::defaults::{CHUNK_BYTES, REQUEST_TIMEOUT};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use tokio::sync::mpsc;
@@ -13,9 +16,6 @@ use super::values::{json_of, text};
 use crate::http::exchange::request::Parameters;
 use crate::http::exchange::transfers::Part;
 use crate::reply::{Refusal, Reply};
-use netbelt_client::http::CURRENT;
-use netbelt_protocols::replica::{Replica, RoleName};
-use netbelt_wire::defaults::{CHUNK_BYTES, REQUEST_TIMEOUT};
 
 #[derive(Serialize)]
 struct Item<'a> {
@@ -59,7 +59,9 @@ async fn send(items: Vec<(Bytes, Bytes)>, parts: mpsc::Sender<Part>) {
         let line = Item { key: &text(&key), value: &json_of(&value), more: items.peek().is_some() };
         serde_json::to_writer(&mut lines, &line).expect("it is written to memory");
         // Raw JSON can contain line breaks between tokens. Replace them with spaces to keep one item per line.
-        lines[start..].iter_mut().filter(|byte| matches!(**byte, b'\n' | b'\r')).for_each(|byte| *byte = b' ');
+        for byte in lines[start..].iter_mut().filter(|byte| matches!(**byte, b'\n' | b'\r')) {
+            *byte = b' ';
+        }
         lines.push(b'\n');
         if lines.len() < CHUNK_BYTES && items.peek().is_some() {
             continue;

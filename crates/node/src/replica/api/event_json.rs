@@ -2,11 +2,10 @@
 
 use std::fmt::Display;
 
-use serde_json::{Value, json};
-
 use netbelt_client::documents::{Name, NodeEvent, RoleEvent};
 use netbelt_protocols::replica::{Event, Position};
 use netbelt_wire::node_id::NodeId;
+use serde_json::{Value, json};
 
 /// Returns the name and the JSON of `event`. Returns `None` if `event` is a response or lists writes to roll back (see [`rejected`]).
 pub fn of(event: &Event) -> Option<(&'static str, Value)> {

@@ -5,6 +5,10 @@ use std::borrow::Cow;
 use hyper::body::{Bytes, Incoming};
 use hyper::http::request::Parts;
 use hyper::{Request, StatusCode};
+use netbelt_protocols::kv::command::{EncodedRequest, Operation, Outcome, SessionRequest, Versioned};
+use netbelt_protocols::replica::{Answer, Ask, Offset, Term};
+use netbelt_wire::defaults::MAX_VALUE_BYTES;
+use netbelt_wire::versions::MAX_SKIP;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
@@ -15,10 +19,6 @@ use crate::http::monitoring::monitor::ms;
 use crate::kv::items::with_tag;
 use crate::kv::keys::{condition_of, key_in_path};
 use crate::reply::{Refusal, Reply, json};
-use netbelt_protocols::kv::command::{EncodedRequest, Operation, Outcome, SessionRequest, Versioned};
-use netbelt_protocols::replica::{Answer, Ask, Offset, Term};
-use netbelt_wire::defaults::MAX_VALUE_BYTES;
-use netbelt_wire::versions::MAX_SKIP;
 
 /// The path must start with `/key/`. Keeps the head of the request out of the future, except for its headers. These are freed just before
 /// those of the response are allocated, which is the allocator's fastest case.
@@ -29,7 +29,8 @@ pub(super) fn put(
     let (Parts { uri, headers, .. }, body) = request.into_parts();
     let parameters = Parameters::parse(uri.query(), &["term", "min-version", "timeout"])?;
     let key = key_in_path(&uri.path()["/key/".len()..])?;
-    let (term, condition) = (term_of(&parameters)?, condition_of(&headers)?);
+    let term = term_of(&parameters)?;
+    let condition = condition_of(&headers)?;
     Ok(async move {
         let (body, reservation) = node.memory.body(body).await?;
         let value = value_in(&body)?;
@@ -41,7 +42,8 @@ pub(super) fn put(
         let Write { outcome, term, offset, acks } = write(node, request, term, &parameters).await?;
         drop(headers);
         let Outcome::Set { version } = outcome else { return Ok(condition_failed(&key, &outcome)) };
-        let (key, leader_id) = (text(&key), node.info.id.as_str());
+        let key = text(&key);
+        let leader_id = node.info.id.as_str();
         let written = Written { success: true, key, value: Some(value), leader_id, term, offset, acks };
         Ok(node.memory.reserve_or_reuse(reservation, with_tag(json(StatusCode::OK, &written), version)))
     })
@@ -49,7 +51,8 @@ pub(super) fn put(
 
 pub(super) async fn delete(node: &ReplicaApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["term", "timeout"])?;
-    let (key, term) = (key_in_path(key)?, term_of(&parameters)?);
+    let key = key_in_path(key)?;
+    let term = term_of(&parameters)?;
     let operation = Operation::Delete { key: key.clone(), condition: condition_of(request.headers())? };
     let Write { outcome, term, offset, acks } =
         write(node, SessionRequest::once(operation).encode(), term, &parameters).await?;
@@ -58,7 +61,8 @@ pub(super) async fn delete(node: &ReplicaApi, request: &Request<Incoming>, key: 
         Outcome::Deleted { existed: false } => return Ok(not_found(&key)),
         _ => return Ok(condition_failed(&key, &outcome)),
     }
-    let (key, leader_id) = (text(&key), node.info.id.as_str());
+    let key = text(&key);
+    let leader_id = node.info.id.as_str();
     Ok(json(StatusCode::OK, &Written { success: true, key, value: None, leader_id, term, offset, acks }))
 }
 

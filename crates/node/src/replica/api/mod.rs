@@ -35,6 +35,8 @@ mod status;
 mod subscribers;
 mod values;
 
+use netbelt_protocols::replica::PROTOCOL;
+use netbelt_wire::node_id::NodeId;
 pub use routes::Api;
 pub use status::{NodeInfo, SEMI_SYNC_WITHOUT_VOTE, minority_leader_warning};
 pub(crate) use status::{majority_warning, rule_warning, timeout_warning, usage};
@@ -42,8 +44,6 @@ pub use subscribers::Subscribers;
 
 use crate::peering::roster::RosterProtocol;
 use crate::peering::upgrade::PeerProtocol;
-use netbelt_protocols::replica::PROTOCOL;
-use netbelt_wire::node_id::NodeId;
 
 #[derive(Debug)]
 pub struct ReplicaProtocol;

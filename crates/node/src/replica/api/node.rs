@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_protocols::kv::EncodedRequest;
+use netbelt_protocols::replica::{Answer, Ask, Command, Replica, RequestError, RequestId};
 use tokio::sync::Semaphore;
 
 use super::status::NodeInfo;
@@ -12,8 +14,6 @@ use crate::http::exchange::memory::Memory;
 use crate::http::exchange::transfers::Transfers;
 use crate::peering::peers::Streams;
 use crate::reply::Refusal;
-use netbelt_protocols::kv::EncodedRequest;
-use netbelt_protocols::replica::{Answer, Ask, Command, Replica, RequestError, RequestId};
 
 pub(super) struct ReplicaApi {
     pub(super) machine: Machine<Replica, RequestResult>,

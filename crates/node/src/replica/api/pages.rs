@@ -5,13 +5,13 @@ use std::io::ErrorKind;
 
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
+use netbelt_base::threads;
 
 use super::node::ReplicaApi;
 use super::rejected::{Cursor, InvalidCursor};
 use crate::http::exchange::request::Parameters;
 use crate::kv::keys::limit_of;
 use crate::reply::{Refusal, Reply, json};
-use netbelt_base::threads;
 
 pub(super) async fn list(node: &ReplicaApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["after", "limit"])?;

@@ -20,14 +20,14 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use netbelt_protocols::kv::command::Operation;
+use netbelt_protocols::replica::{Epoch, Offset, Position, Rejected, RejectedWrite, Term};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::event_json;
 use super::values::{json_of, text};
 use crate::net::private;
-use netbelt_protocols::kv::command::Operation;
-use netbelt_protocols::replica::{Epoch, Offset, Position, Rejected, RejectedWrite, Term};
 
 /// Approximate maximum size of one `GET /rejected` response.
 const REJECTED_PAGE_BYTES: usize = 1 << 20;
@@ -319,7 +319,9 @@ fn put(out: &mut impl Write, write: &RejectedWrite, acknowledged: Option<bool>) 
     };
     // Raw JSON can contain line breaks between tokens. Replace them with spaces to keep one write per line.
     let mut bytes = serde_json::to_vec(&line)?;
-    bytes.iter_mut().filter(|byte| matches!(**byte, b'\n' | b'\r')).for_each(|byte| *byte = b' ');
+    for byte in bytes.iter_mut().filter(|byte| matches!(**byte, b'\n' | b'\r')) {
+        *byte = b' ';
+    }
     bytes.push(b'\n');
     out.write_all(&bytes)
 }
@@ -335,7 +337,8 @@ mod tests {
     }
 
     fn set(position: Position, value: &'static str, acknowledged: Option<bool>) -> RejectedWrite {
-        let (key, value) = (Bytes::from_static(b"a/b"), Bytes::from_static(value.as_bytes()));
+        let key = Bytes::from_static(b"a/b");
+        let value = Bytes::from_static(value.as_bytes());
         RejectedWrite { position, operation: Operation::Set { key, value, condition: None }, acknowledged }
     }
 
@@ -384,7 +387,8 @@ mod tests {
         let files = RejectedFiles::of(dir.path());
         files.settle(|_| true).unwrap();
         let rejected = |term| Rejected { fork: at(1, 1, 1), writes: vec![delete(at(term, 1, 2))], complete: false };
-        let (cut, not_cut) = (files.save(&rejected(2)).unwrap(), files.save(&rejected(3)).unwrap());
+        let cut = files.save(&rejected(2)).unwrap();
+        let not_cut = files.save(&rejected(3)).unwrap();
         fs::write(dir.path().join("rejected/4-2.jsonl.part"), "{").unwrap();
         files.settle(|position| position.epoch.term == Term(3)).unwrap();
         assert_eq!(files.files().unwrap(), std::slice::from_ref(&cut.file));
@@ -402,7 +406,8 @@ mod tests {
             let saved = files.save(&Rejected { fork: at(1, 1, 0), writes, complete: true }).unwrap();
             files.keep(&saved).unwrap();
         }
-        let (mut seen, mut after) = (Vec::new(), None);
+        let mut seen = Vec::new();
+        let mut after = None;
         loop {
             let page = files.page(after.as_ref(), 2).unwrap();
             seen.extend(page.writes.iter().map(|line| {

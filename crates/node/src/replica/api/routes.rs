@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
+use netbelt_protocols::replica::{Ask, Command, Replica, RequestId, RoleName, Rule, Term};
+use netbelt_wire::defaults::REQUEST_TIMEOUT;
+use netbelt_wire::quorum::majority;
 use tokio::sync::Semaphore;
 
 use super::node::ReplicaApi;
@@ -20,13 +23,9 @@ use crate::http::monitoring::openapi::{self, Document};
 use crate::http::monitoring::{monitor, welcome};
 use crate::http::{partition, replace};
 use crate::net::driver::{Handle, Stopped};
-use crate::peering::peers;
 use crate::peering::roster::RosterProtocol;
-use crate::peering::upgrade;
+use crate::peering::{peers, upgrade};
 use crate::reply::{Refusal, Reply};
-use netbelt_protocols::replica::{Ask, Command, Replica, RequestId, RoleName, Rule, Term};
-use netbelt_wire::defaults::REQUEST_TIMEOUT;
-use netbelt_wire::quorum::majority;
 
 /// How long the disk may take to store a change of the nodes.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -48,7 +47,8 @@ impl Api {
     ) -> Self {
         let next_id = Arc::new(first_request.into());
         let machine = Machine::new(node, Arc::clone(&subscribers.requests), next_id, halted, info.disk.clone());
-        let (memory, dumps) = (Memory::default(), Transfers::new("application/jsonl"));
+        let memory = Memory::default();
+        let dumps = Transfers::new("application/jsonl");
         let batches = Semaphore::new(batch::CONCURRENT_BATCHES);
         Self(Arc::new(ReplicaApi { machine, info, subscribers, memory, streams: Arc::default(), dumps, batches }), None)
     }
@@ -132,7 +132,8 @@ impl AsyncHandler for Api {
 
 /// Handles every request except the write of a key.
 async fn route(node: &Arc<ReplicaApi>, document: Document, request: Request<Incoming>) -> Result<Reply, Refusal> {
-    let (method, uri) = (monitor::method_of(&request), request.uri().clone());
+    let method = monitor::method_of(&request);
+    let uri = request.uri().clone();
     match (&method, uri.path()) {
         (&Method::OPTIONS, path) => match methods(path, node.info.may_cut) {
             Some(methods) => cors::options(&request, methods),

@@ -2,6 +2,14 @@
 
 use std::sync::Arc;
 
+use netbelt_client::documents::{
+    Behind, Health, HealthCode, Lag, Name, ReplicaPeer, ReplicaStatus, Standing, Transfer,
+};
+use netbelt_protocols::replica::{Config, FollowerStatus, PROTOCOL, Replica, Replication, RoleName, Rule};
+use netbelt_wire::defaults::LASTING_LAG;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::quorum::majority;
+use netbelt_wire::time::Time;
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -18,14 +26,6 @@ use crate::metrics;
 use crate::metrics::{Metric, NodeMetrics, gauge};
 use crate::net::writer::DiskMetrics;
 use crate::peering::roster::Roster;
-use netbelt_client::documents::{
-    Behind, Health, HealthCode, Lag, Name, ReplicaPeer, ReplicaStatus, Standing, Transfer,
-};
-use netbelt_protocols::replica::{Config, FollowerStatus, PROTOCOL, Replica, Replication, RoleName, Rule};
-use netbelt_wire::defaults::LASTING_LAG;
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::quorum::majority;
-use netbelt_wire::time::Time;
 
 /// Maximum number of keys that `/status` lists.
 const STATUS_KEYS: usize = 1000;
@@ -104,7 +104,8 @@ impl Monitored<Replica> for NodeInfo {
     type Status = ReplicaStatus;
 
     fn status_of(&self, machine: &Replica, halted: Option<&str>) -> ReplicaStatus {
-        let (config, now) = (machine.config(), self.clock().read());
+        let config = machine.config();
+        let now = self.clock().read();
         let is_leader = machine.role() == RoleName::Leader;
         let (start, end) = machine.election_timeout().into_inner();
         // After a fatal error, the state machine still has its last role. Report "halted" instead of that outdated role.
@@ -184,7 +185,7 @@ impl Monitored<Replica> for NodeInfo {
     }
 
     fn read_fault(&self, machine: &Replica) -> Option<String> {
-        let lag = machine.lag(self.clock().read()).filter(|_| !machine.is_resyncing());
+        let lag = if machine.is_resyncing() { None } else { machine.lag(self.clock().read()) };
         let Some(lag) = lag else { return Some(CATCHING_UP.to_owned()) };
         // An idle follower measures its lag only at each heartbeat.
         (lag.saturating_sub(machine.config().heartbeat) >= LASTING_LAG)
@@ -229,7 +230,11 @@ impl NodeInfo {
             addr: Some(report.addr.clone()),
             alive: Some(alive(id)),
             connected: Some(report.is_connected),
-            round_trip_ms: machine.patience().round_trip(*id).filter(|_| report.is_connected).map(fractional_ms),
+            round_trip_ms: if report.is_connected {
+                machine.patience().round_trip(*id).map(fractional_ms)
+            } else {
+                None
+            },
             transfer: machine.sent_copy(*id).map(|(bytes, total)| Transfer { bytes, total_bytes: Some(total) }),
         });
         let unnamed = self.roster.unnamed().into_keys();
@@ -327,7 +332,8 @@ pub(crate) fn majority_warning(config: &Config) -> Option<String> {
 fn collect_metrics(info: &NodeInfo, machine: &Replica, is_halted: bool) -> NodeMetrics {
     let reports = info.roster.reports();
     let links_up = reports.values().filter(|report| report.is_connected).count();
-    let (counters, now) = (machine.counters(), info.clock().read());
+    let counters = machine.counters();
+    let now = info.clock().read();
     let has_leader = machine.leader().is_some() && !is_halted;
     let is_leader = has_leader && machine.role() == RoleName::Leader;
     let lag_ms = machine.lag(now).map_or(-1, |lag| gauge(ms(lag)));

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use netbelt_protocols::replica::{Answer, RequestError, RequestId};
+
 use crate::http::exchange::pending::PendingRequests;
 use crate::http::monitoring::feed::Feed;
-use netbelt_protocols::replica::{Answer, RequestError, RequestId};
 
 /// The state machine's response to a request.
 pub(super) type RequestResult = Result<Answer, RequestError>;

@@ -101,7 +101,8 @@ pub(super) async fn agree(
     past: &Past,
     accepts_loss: bool,
 ) -> Result<Agreement, Error> {
-    let (dir, nodes) = (dir.to_owned(), past.nodes.clone());
+    let dir = dir.to_owned();
+    let nodes = past.nodes.clone();
     let refuse = |obstacle| {
         Error::config(match obstacle {
             Obstacle::TooFew { kept, needed } => {
@@ -112,11 +113,13 @@ pub(super) async fn agree(
             }
         })
     };
-    let (peers, mut progress) = (roster.peers(), ProgressLog::default());
+    let peers = roster.peers();
+    let mut progress = ProgressLog::default();
     let names = BTreeSet::from_iter(peers.keys().map(ToString::to_string).chain([me.to_owned()]));
     loop {
         let mut pasts = BTreeMap::from([(me.to_owned(), past.clone())]);
-        let (mut directories, mut silent) = (BTreeMap::new(), Vec::new());
+        let mut directories = BTreeMap::new();
+        let mut silent = Vec::new();
         let questions = peers.iter().map(async |(peer, addr)| (*peer, roster.ask_past(*peer, addr, place).await));
         for (peer, heard) in join_all(questions).await {
             let name = peer.to_string();

@@ -8,6 +8,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_protocols::replica::{Epoch, Replica, Rule, Term};
+use netbelt_wire::node_id::NodeId;
 use tokio::sync::Notify;
 
 use crate::identity::cluster::{Cluster, ClusterInfo};
@@ -16,8 +18,6 @@ use crate::net::advertise::ServerAddress;
 use crate::net::driver::{Handle, Stopped};
 use crate::peering::roster::Roster;
 use crate::replica::api::ReplicaProtocol;
-use netbelt_protocols::replica::{Epoch, Replica, Rule, Term};
-use netbelt_wire::node_id::NodeId;
 
 /// Interval between attempts to get a peer's name or the cluster ID.
 pub(super) const NAME_RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -120,7 +120,8 @@ mod tests {
     #[test]
     fn with_votes_any_first_epoch_on_a_majority_gives_the_id() {
         let id_of = |term, has_votes, is_established| {
-            let (id, first_epoch) = (NodeId::numbered(1), Some(Epoch { term: Term(term), history: 7 }));
+            let id = NodeId::numbered(1);
+            let first_epoch = Some(Epoch { term: Term(term), history: 7 });
             Seen { id, leader: Some(id), alive_peers: Vec::new(), first_epoch, has_votes, is_established }.own_id(false)
         };
         assert_eq!(id_of(2, true, true), Some(RandomId(7)));

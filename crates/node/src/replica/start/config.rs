@@ -45,8 +45,10 @@ impl Config {
 
     /// Returns the settings that must be the same on every node. The number of nodes must match too, but `Roster` adds that setting.
     pub(super) fn settings(&self) -> Settings {
-        let (machine, time) = (&self.machine, Settings::time);
-        let (start, end) = (*machine.election_timeout.start(), *machine.election_timeout.end());
+        let machine = &self.machine;
+        let time = Settings::time;
+        let start = *machine.election_timeout.start();
+        let end = *machine.election_timeout.end();
         let changes = self.change_settings.then(|| (CHANGES, "yes".to_owned()));
         let settings = vec![
             ("rule", machine.rule.as_str().to_owned()),

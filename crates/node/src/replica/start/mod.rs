@@ -8,7 +8,6 @@ mod recovery;
 mod report;
 mod saver;
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -16,6 +15,7 @@ pub use change::ChangeError;
 use cluster_id::ClusterIdTask;
 pub use config::{Config, default_backlog};
 use names::NameDiscovery;
+use netbelt_os::lock::Mutex;
 use netbelt_protocols::replica::{Event, Record, Replica};
 use netbelt_wire::defaults::DRAIN;
 use recovery::RecoveredNode;
@@ -53,10 +53,15 @@ pub fn start(site: Site, mut config: Config, print: Print) -> Result<Node, Error
     let RecoveredNode { dir, mut log, machine, known, cluster, stored_names, past, change, rejected } =
         loading::serve_during(&site, loading::Loading::Other, || recovery::recover(&site, &config, &own))?;
     let quota = Arc::new(Quota::open(site.id, config.max_data, dir.path(), log.volume()));
-    let (dir, known, cluster) = (Arc::new(Mutex::new(dir)), known.map(Arc::new), Arc::new(cluster));
+    let dir = Arc::new(Mutex::new(dir));
+    let known = known.map(Arc::new);
+    let cluster = Arc::new(cluster);
     let reserve = reserve(&mut log, machine.state().snapshot_bytes());
     let (writer, disk) = start_writer(log, known.as_deref(), RECORDS, Arc::clone(&dir))?;
-    let (links, first, halted, tasks) = (Links::default(), first_request(), Halted::default(), site.tasks());
+    let links = Links::default();
+    let first = first_request();
+    let halted = Halted::default();
+    let tasks = site.tasks();
     let mut roster = site.roster::<ReplicaProtocol>(config.settings(), config.named.clone(), known, links.clone())?;
     roster.quota = Some(Arc::clone(&quota));
     let roster = Arc::new(roster.and_unnamed(config.unnamed.clone()).of(Arc::clone(&cluster)).with_pings::<Replica>());
@@ -65,9 +70,12 @@ pub fn start(site: Site, mut config: Config, print: Print) -> Result<Node, Error
 
     let subscribers = Subscribers::new(first / 1000); // keeps event ids small enough for JavaScript numbers
     let reporter = Reporter::new(site.id, print, subscribers.feed.clone(), config.machine.rule, Arc::clone(&roster));
-    let ((to_saver, events), role_changed) = (mpsc::unbounded_channel(), Arc::new(Notify::new()));
+    let (to_saver, events) = mpsc::unbounded_channel();
+    let role_changed = Arc::new(Notify::new());
     let on_event = {
-        let (subscribers, reporter, role_changed) = (subscribers.clone(), reporter.clone(), Arc::clone(&role_changed));
+        let subscribers = subscribers.clone();
+        let reporter = reporter.clone();
+        let role_changed = Arc::clone(&role_changed);
         move |event| match event {
             Event::Answered { id, answer } => subscribers.answer(id, answer),
             event => {
@@ -93,7 +101,9 @@ pub fn start(site: Site, mut config: Config, print: Print) -> Result<Node, Error
     let times = (driver.epoch(), config.machine.heartbeat);
     tasks.spawn(Arc::clone(&roster).fetch_pings(handle.clone(), times, place.clone()));
     {
-        let (roster, handle, place) = (Arc::clone(&roster), handle.clone(), place.clone());
+        let roster = Arc::clone(&roster);
+        let handle = handle.clone();
+        let place = place.clone();
         tasks.spawn(ClusterIdTask { cluster, roster, handle, place, role_changed }.run());
     }
     let (save_error, not_saved) = watch::channel(None);
@@ -112,7 +122,8 @@ pub fn start(site: Site, mut config: Config, print: Print) -> Result<Node, Error
         not_saved,
     };
     let api = Api::new(handle.clone(), info, subscribers.clone(), first, halted.clone()).with_openapi(site.openapi);
-    let (machine, compacting) = (handle.clone(), api.clone());
+    let machine = handle.clone();
+    let compacting = api.clone();
     let snapshot_bytes = async move || machine.inspect(|machine| machine.state().snapshot_bytes()).await;
     tasks.spawn(full_disk::compact(reserve, snapshot_bytes, async move || compacting.compact().await));
     tasks.spawn(upkeep::follow_volume(Arc::clone(&quota), disk.clone(), links));
@@ -144,7 +155,8 @@ pub fn start(site: Site, mut config: Config, print: Print) -> Result<Node, Error
         names_by_addr: BTreeMap::new(),
     };
     tasks.spawn(discovery.run(tasks.clone()));
-    let (leader, watchers) = (api.clone(), subscribers.clone());
+    let leader = api.clone();
+    let watchers = subscribers.clone();
     let on_stop = async move {
         watchers.feed.end();
         leader.hand_over(handover_timeout).await;

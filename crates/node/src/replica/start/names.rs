@@ -4,11 +4,15 @@
 //! depends on the number of nodes. With votes, the node starts only when all names are known, because a majority requires a fixed
 //! set of nodes. With the other rules, an unreachable peer counts as down, and the node starts without its name.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hyper::StatusCode;
+use netbelt_os::lock::Mutex;
+use netbelt_protocols::replica::change::Past;
+use netbelt_protocols::replica::{self, Command, Replica, Rule};
+use netbelt_wire::defaults::CONNECT_TIMEOUT;
+use netbelt_wire::node_id::NodeId;
 
 use super::change::{self, Agreement, Change, Statement};
 use super::cluster_id::NAME_RETRY_INTERVAL;
@@ -25,10 +29,6 @@ use crate::runtime::error::Error;
 use crate::runtime::site::Tasks;
 use crate::runtime::storage::set_members;
 use crate::runtime::waiting::{ProgressLog, wait_until_admitted};
-use netbelt_protocols::replica::change::Past;
-use netbelt_protocols::replica::{self, Command, Replica, Rule};
-use netbelt_wire::defaults::CONNECT_TIMEOUT;
-use netbelt_wire::node_id::NodeId;
 
 pub(super) struct NameDiscovery {
     pub(super) config: Config,
@@ -102,7 +102,8 @@ impl NameDiscovery {
             self.state_past(None);
             return Ok(());
         };
-        let (members, path) = (self.members(), self.dir.lock().path().to_owned());
+        let members = self.members();
+        let path = self.dir.lock().path().to_owned();
         let nodes: BTreeSet<_> = members.keys().cloned().collect();
         // A peer that had never answered is stored by its address, and so is this node if its list includes it.
         for addr in self.config.unnamed.iter().filter(|addr| !nodes.contains(*addr)) {
@@ -136,12 +137,14 @@ impl NameDiscovery {
 
     /// States the current nodes as this node's past, once it has the newest log.
     fn restate_past(&self, is_lossless: bool) -> impl Future<Output = Option<()>> + use<> {
-        let (roster, handle) = (Arc::clone(&self.roster), self.handle.clone());
+        let roster = Arc::clone(&self.roster);
+        let handle = self.handle.clone();
         let nodes: BTreeSet<_> = self.members().into_keys().collect();
         async move {
             let past =
                 move |machine: &Replica| machine.promise().to.map(|_| machine.past(nodes.clone(), true, is_lossless));
-            let (past, known) = (handle.until(past).await.ok()?, roster.known_peers()?);
+            let past = handle.until(past).await.ok()?;
+            let known = roster.known_peers()?;
             roster.state_past(Some(&Statement {
                 incarnation: known.incarnation(),
                 past: Some(past),
@@ -281,7 +284,8 @@ impl NameDiscovery {
         if !self.roster.unnamed().is_empty() {
             return Ok(());
         }
-        let (members, names) = (self.members(), self.roster.peers().keys().map(ToString::to_string).collect());
+        let members = self.members();
+        let names = self.roster.peers().keys().map(ToString::to_string).collect();
         let mut dir = self.dir.lock();
         let has_votes = self.config.machine.rule == Rule::Vote;
         match set_members(&mut dir, &members, false, 0) {

@@ -48,7 +48,9 @@ pub(super) fn recover(site: &Site, config: &Config, own: &str) -> Result<Recover
     let members = named.chain(unnamed).chain([(site.id.to_string(), own.to_owned())]).collect();
     let dir = site.open_data_dir(PROTOCOL, &members)?;
     let path = dir.log();
-    let (mut log, mut recovery, mut has_writes) = (open_log(&path)?, Recovery::default(), false);
+    let mut log = open_log(&path)?;
+    let mut recovery = Recovery::default();
+    let mut has_writes = false;
     replay(&path, log.by_ref(), |record: Record| {
         has_writes |= check_writes(&record, &path)?;
         recovery.push(record);
@@ -71,7 +73,9 @@ pub(super) fn recover(site: &Site, config: &Config, own: &str) -> Result<Recover
     rejected.settle(|position| machine.log().had(position)).map_err(|source| Error::Io { doing, source })?;
     let stored_names = PeerNames::open(dir.path())?;
     let cluster = Cluster::open(dir.path(), has_writes || !machine.store().is_empty())?;
-    let (mut known, mut past, change) = (None, None, Change::read(dir.path(), &machine)?);
+    let mut known = None;
+    let mut past = None;
+    let change = Change::read(dir.path(), &machine)?;
     if change.as_ref().is_some_and(|change| change.past.is_complete) {
         machine.trust_data();
     }

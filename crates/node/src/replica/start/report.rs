@@ -1,18 +1,18 @@
 //! Passes the events of a node to its caller, and to the subscribers of its event stream.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
 use netbelt_client::documents::stamped;
+use netbelt_os::lock::Mutex;
+use netbelt_protocols::replica::{Event, Rejected, RoleName, Rule};
+use netbelt_wire::node_id::NodeId;
 use serde_json::Value;
 
 use crate::http::monitoring::feed::Feed;
 use crate::peering::roster::Roster;
 use crate::replica::api::{ReplicaProtocol, event_json, minority_leader_warning};
-use netbelt_protocols::replica::{Event, Rejected, RoleName, Rule};
-use netbelt_wire::node_id::NodeId;
 
 /// Something that a node reports.
 #[derive(Clone, Copy, Debug)]
@@ -60,7 +60,8 @@ impl Reporter {
 
     /// Reports that writes were saved in `file` and will be rolled back.
     pub(super) fn rejected(&self, rejected: &Rejected, path: &Path) {
-        let (count, file) = (rejected.writes.len(), path.display());
+        let count = rejected.writes.len();
+        let file = path.display();
         let json = event_json::rejected(rejected.fork, count, rejected.complete, &file);
         let acknowledged = rejected.writes.iter().filter(|write| write.acknowledged == Some(true)).count();
         let lacks = if rejected.complete { "" } else { ". A snapshot had already replaced some other writes" };

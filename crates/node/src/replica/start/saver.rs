@@ -5,13 +5,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_base::threads;
+use netbelt_protocols::replica::{Command, Event, Position, Rejected, Replica};
 use tokio::sync::{mpsc, watch};
 
 use super::report::Reporter;
 use crate::net::driver::Handle;
 use crate::replica::api::rejected::{RejectedFiles, Saved};
-use netbelt_base::threads;
-use netbelt_protocols::replica::{Command, Event, Position, Rejected, Replica};
 
 /// Delay before `replica-node` tries again to save the writes that it must roll back, after a disk error.
 const SAVE_RETRY_INTERVAL: Duration = Duration::from_secs(1);

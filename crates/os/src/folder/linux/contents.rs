@@ -25,12 +25,16 @@ pub(crate) fn next_data(file: &File, offset: u64) -> io::Result<Option<Range<u64
 }
 
 pub(crate) fn copy_range(from: &File, range: Range<u64>, to: &File, offset: u64) -> io::Result<u64> {
-    let (mut read, mut write) = (range.start, offset);
+    let mut read = range.start;
+    let mut write = offset;
     while read < range.end {
         // The file system can share only whole blocks between two files (reflinks), so first copy up to the next block boundary.
         let left = range.end - read;
-        let step =
-            if read % BLOCK == write % BLOCK && left > BLOCK && read % BLOCK > 0 { BLOCK - read % BLOCK } else { left };
+        let step = if read % BLOCK == write % BLOCK && left > BLOCK && !read.is_multiple_of(BLOCK) {
+            BLOCK - read % BLOCK
+        } else {
+            left
+        };
         let step = usize::try_from(step).unwrap_or(usize::MAX);
         match fs::copy_file_range(from, Some(&mut read), to, Some(&mut write), step) {
             Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),

@@ -54,7 +54,7 @@ pub(crate) fn flush(directory: impl AsFd) -> io::Result<()> {
 /// The FUSE drivers of FAT and NTFS show 0777 for everything.
 pub(crate) fn lacks_modes(directory: impl AsFd, mode: u32) -> io::Result<bool> {
     let kind = u64::try_from(fstatfs(directory)?.f_type).unwrap_or_default();
-    Ok(matches!(kind, FAT | EXFAT) || kind == FUSE && mode & 0o777 == 0o777)
+    Ok(matches!(kind, FAT | EXFAT) || (kind == FUSE && mode & 0o777 == 0o777))
 }
 
 /// A driver that cannot exchange two names rejects the call.

@@ -40,7 +40,8 @@ pub(crate) fn add(inotify: &OwnedFd, directory: &OwnedFd, interest: Interest) ->
 
 /// Reads one buffer of pending events.
 pub(crate) fn read(inotify: &OwnedFd, bytes: usize) -> io::Result<Vec<Event>> {
-    let (mut buffer, mut events) = (Vec::with_capacity(bytes), Vec::new());
+    let mut buffer = Vec::with_capacity(bytes);
+    let mut events = Vec::new();
     let mut reader = Reader::new(inotify, buffer.spare_capacity_mut());
     loop {
         match reader.next() {
@@ -63,7 +64,7 @@ fn kind_of(events: ReadFlags) -> EventKind {
     if events.contains(ReadFlags::QUEUE_OVERFLOW) {
         EventKind::Overflow
     } else if events.intersects(ReadFlags::UNMOUNT | ReadFlags::IGNORED)
-        || events.contains(ReadFlags::ISDIR) && events.intersects(comes_or_goes)
+        || (events.contains(ReadFlags::ISDIR) && events.intersects(comes_or_goes))
     {
         EventKind::DirectoryReplaced
     } else if events.contains(ReadFlags::ISDIR | ReadFlags::ATTRIB) {

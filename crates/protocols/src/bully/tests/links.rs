@@ -1,11 +1,13 @@
 //! Tests of the timing on far links.
 
+use std::assert_matches;
 use std::time::Duration;
+
+use netbelt_wire::time::Time;
 
 use crate::bully::{Body, Bully, Config, Id, Message, Reason, RoleName, Term, Timer};
 use crate::protocol::testing::{Bench, StepEffects};
 use crate::protocol::{Effects, Input, Observation, Protocol};
-use netbelt_wire::time::Time;
 
 const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
@@ -73,7 +75,7 @@ fn far_leader_renews_its_lease_on_both_lanes() {
         let mut used = Vec::new();
         for (_, message) in leader.fire(Timer::Heartbeat).sent.into_iter().filter(|(to, _)| *to == Id(2)) {
             let (_, ack) = follower.step(Input::Received { from: Id(3), message }).sent.pop().unwrap();
-            assert!(matches!(ack.body, Body::Following { sent } if sent <= leader.now));
+            assert_matches!(ack.body, Body::Following { sent } if sent <= leader.now);
             assert_eq!(Bully::is_urgent(&ack), Bully::is_urgent(&message));
             used.push(Bully::is_urgent(&ack));
         }

@@ -5,24 +5,33 @@ mod memory;
 mod network;
 mod rules;
 
+use network::Network;
 use proptest::prelude::*;
 
 use super::{Config, Id, Rule};
-use network::Network;
 
 /// Injects random faults and then heals the network. Checks that two nodes never run their child processes at once, and that all nodes
 /// finally follow the same leader.
 fn storm(seed: u64, nodes: u64, sticky: bool, rule: Rule) -> Result<(), TestCaseError> {
-    let configure = |config: &mut Config| (config.quorum, config.sticky, config.rule) = (true, sticky, rule);
+    let configure = |config: &mut Config| {
+        config.quorum = true;
+        config.sticky = sticky;
+        config.rule = rule;
+    };
     let mut network = Network::started(nodes, seed, configure);
     (network.loss, network.delay, network.disk) =
         (network.random_below(10), 1 + network.random_below(300), 1 + network.random_below(100));
     for _ in 0..40 {
-        let (a, b) = (1 + network.random_below(nodes), 1 + network.random_below(nodes));
+        let a = 1 + network.random_below(nodes);
+        let b = 1 + network.random_below(nodes);
         match network.random_below(8) {
             0 if network.machine(a).is_some() => network.crash(a),
             0 | 1 if network.machine(a).is_none() => network.start(a),
-            2 if a == b => (1..=nodes).for_each(|other| network.disconnect(a, other)),
+            2 if a == b => {
+                for other in 1..=nodes {
+                    network.disconnect(a, other);
+                }
+            }
             2 => network.disconnect(a, b),
             3 => drop(network.blocked_links.insert((Id(a), Id(b)))),
             4 => network.blocked_links.clear(),
@@ -38,7 +47,9 @@ fn storm(seed: u64, nodes: u64, sticky: bool, rule: Rule) -> Result<(), TestCase
         prop_assert_eq!(&network.violation, &None);
     }
     network.blocked_links.clear();
-    (network.loss, network.delay, network.disk) = (0, 5, 5);
+    network.loss = 0;
+    network.delay = 5;
+    network.disk = 5;
     for id in 1..=nodes {
         network.nodes.get_mut(&Id(id)).unwrap().paused_until = 0;
         if network.machine(id).is_none() {

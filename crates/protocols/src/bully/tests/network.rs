@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use netbelt_wire::time::Time;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::super::{Bully, Command, Config, Event, Id, Message, Promise, RoleName, Term};
 use crate::host::{Host, Output};
 use crate::protocol::Input;
-use netbelt_wire::time::Time;
 
 /// A simulated cluster whose nodes are numbered from 1.
 pub(crate) struct Network {
@@ -96,7 +96,9 @@ impl Network {
 
     pub(crate) fn started(count: u64, seed: u64, configure: impl Fn(&mut Config)) -> Self {
         let mut network = Self::new(count, seed, configure);
-        (1..=count).for_each(|id| network.start(id));
+        for id in 1..=count {
+            network.start(id);
+        }
         network
     }
 
@@ -137,7 +139,9 @@ impl Network {
     pub(crate) fn crash(&mut self, id: u64) {
         let id = Id(id);
         let node = self.nodes.get_mut(&id).unwrap();
-        (node.host, node.writing, node.pending_term) = (None, None, None);
+        node.host = None;
+        node.writing = None;
+        node.pending_term = None;
         self.end_command(id);
     }
 
@@ -234,8 +238,11 @@ impl Network {
         }
         let ends = host.machine().leads_until().map(|end| end.since_epoch().as_micros() as u64 / node.rate);
         node.guard_deadline = ends.or(node.guard_deadline);
-        if let Some(token) = node.pending_term.filter(|_| node.command.is_none()) {
-            (node.pending_term, node.guard_deadline) = (None, ends);
+        if node.command.is_none()
+            && let Some(token) = node.pending_term
+        {
+            node.pending_term = None;
+            node.guard_deadline = ends;
             node.command = Some(RunningCommand { token, ends: None });
             if token <= self.newest_token {
                 self.violation.get_or_insert(format!("{id} began with token {token:?} after {:?}", self.newest_token));
@@ -252,13 +259,15 @@ impl Network {
     }
 
     fn tick_command(&mut self, id: Id) {
-        let (tick, node) = (self.tick, self.nodes.get_mut(&id).unwrap());
+        let tick = self.tick;
+        let node = self.nodes.get_mut(&id).unwrap();
         if node.guard_deadline.is_some_and(|guard| guard <= tick) {
             self.end_command(id);
         }
         let node = self.nodes.get_mut(&id).unwrap();
         if node.command.as_ref().is_some_and(|command| command.ends.is_some_and(|ends| ends <= tick)) {
-            (node.command, node.has_unreported_exit) = (None, true);
+            node.command = None;
+            node.has_unreported_exit = true;
         }
         if node.paused_until <= tick && std::mem::take(&mut node.has_unreported_exit) {
             // The watchdog may have stopped the child process while this node was paused. If the node is still the leader, it must then

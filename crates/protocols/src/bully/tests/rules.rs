@@ -1,6 +1,9 @@
 //! One test for each rule of the protocol. "The paper" is Garcia-Molina 1982 (see [`super::super`]).
 
+use std::assert_matches;
 use std::time::Duration;
+
+use netbelt_wire::time::Time;
 
 use super::super::{
     Body, Bully, Command, Config, ConfigError, Event, Id, Message, Promise, Reason, RoleName, Rule, Term, Timer,
@@ -8,7 +11,6 @@ use super::super::{
 };
 use super::network::Network;
 use crate::protocol::{Effect, Effects, Input, Protocol};
-use netbelt_wire::time::Time;
 
 pub(super) const fn at(ms: u64) -> Time {
     Time::after_epoch(Duration::from_millis(ms))
@@ -135,7 +137,10 @@ fn node_starts_at_most_one_election_per_timeout() {
 #[test]
 fn higher_node_replaces_leader_except_in_sticky_mode() {
     for (is_quorum, sticky) in [(false, false), (false, true), (true, false), (true, true)] {
-        let configure = |config: &mut Config| (config.quorum, config.sticky) = (is_quorum, sticky);
+        let configure = |config: &mut Config| {
+            config.quorum = is_quorum;
+            config.sticky = sticky;
+        };
         let network = &mut Network::started(3, 7, configure);
         network.run(6000);
         assert_eq!(network.followed(), [Some(3)].into(), "assertion 2: the best living node leads");
@@ -158,8 +163,12 @@ fn higher_node_replaces_leader_except_in_sticky_mode() {
 fn partition_causes_two_leaders_without_quorum_mode() {
     for sticky in [false, true] {
         let network = &mut Network::new(4, 5, |config| config.sticky = sticky);
-        [(1, 3), (1, 4), (2, 3), (2, 4)].into_iter().for_each(|(a, b)| network.disconnect(a, b));
-        (1..=4).for_each(|id| network.start(id));
+        for (a, b) in [(1, 3), (1, 4), (2, 3), (2, 4)] {
+            network.disconnect(a, b);
+        }
+        for id in 1..=4 {
+            network.start(id);
+        }
         network.run(6000);
         assert_eq!(network.leaders(), [2, 4], "assumption 8 does not hold");
         let nodes = (1..=4).filter_map(|id| network.machine(id));
@@ -273,7 +282,7 @@ fn leader_steps_down_when_its_lease_expires() {
     assert_eq!(node.leads_until(), Some(at(1500)), "counted from its question, not from the answer");
     let effects = receive(&mut node, 1100, 2, 1, Body::Following { sent: at(1000) });
     let lease = Duration::from_millis(900);
-    assert!(matches!(&effects[..], [.., Effect::SetTimer(Timer::Silence, length)] if *length == (lease..=lease)));
+    assert_matches!(&effects[..], [.., Effect::SetTimer(Timer::Silence, length)] if *length == (lease..=lease));
     assert_eq!(node.leads_until(), Some(at(2000)));
     receive(&mut node, 1100, 1, 1, Body::Following { sent: at(600) });
     assert_eq!(node.leads_until(), Some(at(2000)), "one of two others is enough");
@@ -312,7 +321,8 @@ fn wiped_node_does_not_vote_until_it_knows_all_peer_terms() {
 #[test]
 fn leader_steps_down_less_often_after_each_failed_takeover() {
     let mut node = node(2, 3, quorum);
-    let (mut now, mut term) = (3000, 0);
+    let mut now = 3000;
+    let mut term = 0;
     let mut seconds_as_leader = Vec::new();
     for _ in 0..4 {
         fire_timeout(&mut node, now);
@@ -402,7 +412,10 @@ fn follower_starts_election_at_once_when_leader_resigns() {
 #[test]
 fn resigned_leader_is_reelected_except_in_sticky_mode() {
     for (is_quorum, sticky) in [(false, false), (false, true), (true, false), (true, true)] {
-        let network = &mut Network::started(3, 3, |config| (config.quorum, config.sticky) = (is_quorum, sticky));
+        let network = &mut Network::started(3, 3, |config| {
+            config.quorum = is_quorum;
+            config.sticky = sticky;
+        });
         network.run(6000);
         network.request(3, Command::Resign);
         network.run(1500);
@@ -415,12 +428,17 @@ fn resigned_leader_is_reelected_except_in_sticky_mode() {
 
 #[test]
 fn partitioned_node_rejoins_without_disrupting_leader() {
-    let network = &mut Network::started(3, 4, |config| (config.quorum, config.sticky) = (true, true));
+    let network = &mut Network::started(3, 4, |config| {
+        config.quorum = true;
+        config.sticky = true;
+    });
     network.run(6000);
     let leader = network.leaders()[0];
     let isolated = 1 + leader % 3;
     let before = network.machine(leader).unwrap().term();
-    (1..=3).filter(|id| *id != isolated).for_each(|id| network.disconnect(isolated, id));
+    for id in (1..=3).filter(|id| *id != isolated) {
+        network.disconnect(isolated, id);
+    }
     network.run(20_000);
     let elections =
         network.events.iter().filter(|(id, event)| id.0 == isolated && matches!(event, Event::Election { .. }));
@@ -467,7 +485,8 @@ fn node_reports_crash_and_restart_of_peer() {
     assert!(network.machine(3).unwrap().peers().all(|(_, alive)| alive));
     let of_one: Vec<_> = network.events.iter().filter(|(id, _)| *id == Id(3)).map(|(_, event)| *event).collect();
     let position = |wanted| of_one.iter().rposition(|event| *event == wanted);
-    let (down, up) = (position(Event::PeerDown { peer: Id(1) }), position(Event::PeerUp { peer: Id(1) }));
+    let down = position(Event::PeerDown { peer: Id(1) });
+    let up = position(Event::PeerUp { peer: Id(1) });
     assert!(down.is_some() && down < up);
 }
 
@@ -522,8 +541,8 @@ fn unsafe_or_invalid_config_is_rejected() {
         change(&mut config);
         config.validate().unwrap_err()
     };
-    assert!(matches!(error_for(|c| c.grace = Duration::from_secs(1)), ConfigError::TimeoutTooShort { .. }));
-    assert!(matches!(error_for(|c| c.grace = Duration::MAX), ConfigError::TimeoutTooShort { .. }));
+    assert_matches!(error_for(|c| c.grace = Duration::from_secs(1)), ConfigError::TimeoutTooShort { .. });
+    assert_matches!(error_for(|c| c.grace = Duration::MAX), ConfigError::TimeoutTooShort { .. });
     assert_eq!(error_for(|c| c.heartbeat = Duration::ZERO), ConfigError::NoHeartbeat);
     assert_eq!(error_for(|c| c.peers = [Id(1)].into()), ConfigError::OwnPeer(Id(1)));
     let message = error_for(|c| c.grace = Duration::from_secs(1)).to_string();
@@ -540,7 +559,10 @@ fn node_id_must_be_an_unsigned_number() {
 
 #[test]
 fn draining_leader_keeps_its_lease_until_its_command_has_ended() {
-    let mut node = node(2, 3, |config| (config.quorum, config.drains) = (true, true));
+    let mut node = node(2, 3, |config| {
+        config.quorum = true;
+        config.drains = true;
+    });
     fire_timeout(&mut node, 3000);
     receive(&mut node, 3000, 1, 0, Body::Willing);
     receive(&mut node, 3010, 1, 1, Body::Promise { sent: at(3000) });

@@ -1,13 +1,13 @@
 //! Encodes and decodes KRPC messages. Data that will be stored is checked strictly. In other data, quirks of older DHT nodes are tolerated.
 
 use bytes::{Bytes, BytesMut};
+use netbelt_wire::{Wire, WireError};
 
 use super::endpoint::{Endpoint, Family};
 use super::id::Id;
 use super::item::{Item, MAX_SALT, Signed};
 use super::message::{Body, Contact, Message, Method, Query, Refusal, Reply, Want};
 use crate::wire::bencode::{Decoder, Length, Room, Sink, check_canonical, put_integer, put_length, put_string};
-use netbelt_wire::{Wire, WireError};
 
 /// Maximum bencoded size of a value that this node stores (BEP 44).
 const MAX_STORED: usize = 1000;
@@ -99,7 +99,8 @@ impl Message {
             reply.nodes.clear();
         }
         if self.encoded_len() > to.room() {
-            (self.client, self.you_are) = (None, None);
+            self.client = None;
+            self.you_are = None;
         }
         self.encoded_len()
     }
@@ -107,7 +108,8 @@ impl Message {
     /// Removes optional parts of an error message if the message is longer than `limit` bytes. Returns the new size of the message.
     pub(super) fn shrink_error(&mut self, limit: usize) -> usize {
         if self.encoded_len() > limit {
-            (self.client, self.you_are) = (None, None);
+            self.client = None;
+            self.you_are = None;
         }
         if self.encoded_len() > limit
             && let Body::Error(refusal) = &mut self.body
@@ -279,7 +281,9 @@ impl Reply {
         }
         if !self.peers.is_empty() {
             out.put(b"6:valuesl");
-            self.peers.iter().for_each(|peer| write_endpoint(*peer, out));
+            for peer in &self.peers {
+                write_endpoint(*peer, out);
+            }
             out.put(b"e");
         }
     }
@@ -440,7 +444,8 @@ impl<'a> Arguments<'a> {
     }
 
     fn put(&self) -> Result<Method, Refusal> {
-        let (token, item) = (self.token()?, self.validated_item()?);
+        let token = self.token()?;
+        let item = self.validated_item()?;
         Ok(match (self.cas, self.ttl) {
             (Some(None), _) => return Err(bad_argument("cas")),
             (None, Some(seconds)) => Method::HandOver { token, item, seconds },

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::net::IpAddr;
 
 use ed25519_dalek::SigningKey;
@@ -52,8 +53,10 @@ fn decoding_fails_if_required_fields_are_missing() {
 
 #[test]
 fn invalid_query_is_rejected_with_correct_error_code() {
-    let (token, target) = ("5:token2:xy", "6:target20:bbbbbbbbbbbbbbbbbbbb");
-    let (key, signature) = (format!("1:k32:{}", "k".repeat(32)), format!("3:sig64:{}", "s".repeat(64)));
+    let token = "5:token2:xy";
+    let target = "6:target20:bbbbbbbbbbbbbbbbbbbb";
+    let key = format!("1:k32:{}", "k".repeat(32));
+    let signature = format!("3:sig64:{}", "s".repeat(64));
     let value = |len: usize| format!("1:v{len}:{}", "v".repeat(len));
     let salt = |len: usize| format!("4:salt{len}:{}", "s".repeat(len));
     let small = value(1);
@@ -85,10 +88,7 @@ fn invalid_query_is_rejected_with_correct_error_code() {
     assert!(query("put", &format!("{token}{}", value(996))).is_ok(), "1,000 bytes with their length");
     assert!(query("put", &format!("{key}{}3:seqi1e{signature}{token}{small}", salt(64))).is_ok());
     let with_seq = query("put", &format!("3:seqi1e{token}{small}")).unwrap();
-    assert!(
-        matches!(with_seq, Method::Put { item: Item { signed: None, .. }, .. }),
-        "some send it with immutable items"
-    );
+    assert_matches!(with_seq, Method::Put { item: Item { signed: None, .. }, .. }, "some send it with immutable items");
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn query_without_id_or_arguments_is_rejected() {
         "d1:t2:aa1:y1:qe",
     ] {
         let message = decode(text.as_bytes()).unwrap();
-        assert!(matches!(&message.body, Body::Bad(refusal) if refusal.code == 203), "{text}");
+        assert_matches!(&message.body, Body::Bad(refusal) if refusal.code == 203, "{text}");
         assert_eq!((&message.transaction[..], usize::from(message.size)), (&b"aa"[..], text.len()));
     }
 }
@@ -254,7 +254,8 @@ proptest! {
 
     #[test]
     fn oversized_reply_is_trimmed_to_fit_one_datagram(message in message(), to_v6: bool) {
-        let (to, mut cut) = (if to_v6 { Family::V6 } else { Family::V4 }, message.clone());
+        let to = if to_v6 { Family::V6 } else { Family::V4 };
+        let mut cut = message.clone();
         let bytes = cut.shrink(to, to.room());
         prop_assert_eq!(bytes, encoded(&cut).len());
         if message.encoded_len() <= to.room() {

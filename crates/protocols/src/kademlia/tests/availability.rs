@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
+use netbelt_wire::time::Time;
 
 use super::net::{Net, at, config};
 use crate::dht::string;
@@ -10,7 +11,6 @@ use crate::kademlia::{
     Body, Command, Config, Contact, Endpoint, Event, Family, Id, Item, Kademlia, LIFETIME, Limits, Method, Query,
     RequestId, Search, Store, StoredItem, Want,
 };
-use netbelt_wire::time::Time;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -54,10 +54,16 @@ fn assert_on_closest(net: &Net, item: &Item) {
 fn new_nodes_receive_items_close_to_their_id() {
     let mut net = Net::with_nodes(3);
     let items: Vec<_> = (0..20).map(item).chain([version(1, b"a")]).collect();
-    items.iter().for_each(|item| drop(net.put(at(1), item)));
-    (4..=40).for_each(|number| join(&mut net, number, config(number)));
+    for item in &items {
+        net.put(at(1), item);
+    }
+    for number in 4..=40 {
+        join(&mut net, number, config(number));
+    }
     net.run(MINUTE);
-    items.iter().for_each(|item| assert_on_closest(&net, item));
+    for item in &items {
+        assert_on_closest(&net, item);
+    }
 }
 
 #[test]
@@ -115,7 +121,8 @@ fn search_waits_limited_time_for_slow_node() {
     let found = net.get(asker, &version(1, b""));
     assert_eq!((found.item, found.silent_closest), (Some(version(2, b"new")), 0));
     net.offline.insert(at(5));
-    let (asker, began) = (client(&mut net, at(1)), net.now);
+    let asker = client(&mut net, at(1));
+    let began = net.now;
     let found = net.get(asker, &version(1, b""));
     assert_eq!((found.item, found.silent_closest, found.is_late), (Some(version(1, b"old")), 1, false));
     assert!(net.now.since(began) < Duration::from_millis(1200));
@@ -134,7 +141,9 @@ fn copy_is_not_counted_if_it_cannot_be_read_back() {
 fn item_is_stored_on_nodes_that_share_ip_address() {
     let mut net = Net::with_nodes(0);
     let public = |port: u8| Endpoint::new([203, 0, 113, 1].into(), port.into());
-    (1..=6).for_each(|port| net.start(public(port), Config { contacts: vec![public(1)], ..config(port) }));
+    for port in 1..=6 {
+        net.start(public(port), Config { contacts: vec![public(1)], ..config(port) });
+    }
     net.run(MINUTE);
     let asker = client(&mut net, public(3));
     assert_eq!(net.put(asker, &item(0)).copies, 6);
@@ -224,7 +233,8 @@ fn restarted_node_gets_the_items_that_it_has_missed() {
 #[test]
 fn node_restores_newest_version_of_every_saved_item() {
     let limits = Limits { items_per_source: 1, ..Limits::default() };
-    let (mut node, from) = (Kademlia::new(Config { limits, ..config(1) }), Endpoint::new([203, 0, 113, 1].into(), 1));
+    let mut node = Kademlia::new(Config { limits, ..config(1) });
+    let from = Endpoint::new([203, 0, 113, 1].into(), 1);
     for item in [item(0), version(2, b"b"), version(1, b"a")] {
         assert!(node.restore(&StoredItem { item, from, expires: Time::ZERO + MINUTE }));
     }
@@ -234,13 +244,16 @@ fn node_restores_newest_version_of_every_saved_item() {
 #[test]
 fn nodes_at_one_address_hand_over_to_libtorrent_without_a_ban() {
     for (nodes, count) in [(1, 100), (3, 200), (11, 20), (11, 0), (16, 60)] {
-        let (mut net, shared) = (Net::with_nodes(0), |number: u8| at(1).with_port(7000 + u16::from(number)));
+        let mut net = Net::with_nodes(0);
+        let shared = |number: u8| at(1).with_port(7000 + u16::from(number));
         for number in 0..nodes {
             net.start(shared(number), Config { contacts: vec![shared(0)], ..config(number) });
         }
         net.run(Duration::from_secs(1));
         let items: Vec<_> = (0..count).map(item).collect();
-        items.iter().for_each(|item| drop(net.put(shared(0), item)));
+        for item in &items {
+            net.put(shared(0), item);
+        }
 
         net.strict.insert(at(99));
         net.start(at(99), Config { contacts: vec![shared(0)], ..config(99) });
@@ -352,7 +365,9 @@ fn node_of_small_network_is_listed_after_one_lost_ping() {
 #[test]
 fn lost_queries_beside_an_answered_one_evict_no_node() {
     let mut net = Net::with_nodes(2);
-    [true, true, false].into_iter().for_each(|is_lost| send_one_query(&mut net, is_lost));
+    for is_lost in [true, true, false] {
+        send_one_query(&mut net, is_lost);
+    }
     net.run(Duration::from_millis(50));
     net.offline.insert(at(2)); // so that no further response restores it
     net.run(Duration::from_millis(300));

@@ -47,7 +47,8 @@ fn lookup_returns_only_one_node_per_ip_address() {
 
 #[test]
 fn lookup_finds_node_after_trying_wrong_address() {
-    let (honest, wrong_listing) = (node(5, 1, 1), node(5, 2, 2));
+    let honest = node(5, 1, 1);
+    let wrong_listing = node(5, 2, 2);
     let mut lookup = Lookup::new(TARGET, vec![wrong_listing, node(50, 3, 3)], &[], false);
     let responder = |next: LookupQuery| queried_contact(next).filter(|contact| contact.at != wrong_listing.at);
     assert_eq!(run(&mut lookup, responder, &[honest]), [honest, node(50, 3, 3)]);
@@ -55,7 +56,8 @@ fn lookup_finds_node_after_trying_wrong_address() {
 
 #[test]
 fn lookup_finds_node_even_if_attacker_uses_its_id() {
-    let (honest, liar) = (node(5, 1, 1), node(60, 2, 2));
+    let honest = node(5, 1, 1);
+    let liar = node(60, 2, 2);
     let mut lookup = Lookup::new(TARGET, vec![honest, liar], &[], false);
     let responder = |next: LookupQuery| Some(Contact { id: honest.id, at: next.at });
     let found = run(&mut lookup, responder, &[]);

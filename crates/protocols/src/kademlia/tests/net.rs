@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
 
+use netbelt_wire::time::Time;
+
 use crate::host::{Host, Output};
 use crate::kademlia::{
     Body, Command, Config, Contact, Endpoint, Event, Family, Found, Item, Kademlia, Message, Place, Reply, RequestId,
     Search, Store, Stored,
 };
 use crate::protocol::Input;
-use netbelt_wire::time::Time;
 
 const LATENCY: Duration = Duration::from_millis(10);
 /// libtorrent bans an address at 50 datagrams within ten seconds, and its own operations need 20 of them for responses.
@@ -206,7 +207,7 @@ impl Net {
     }
 
     pub(super) fn get(&mut self, at: Endpoint, item: &Item) -> Found {
-        let salt = item.signed.as_ref().map(|signed| signed.salt.clone()).unwrap_or_default();
+        let salt = item.signed.as_ref().map_or_default(|signed| signed.salt.clone());
         self.search(at, Search::Item { target: item.target(), salt, first: false })
     }
 

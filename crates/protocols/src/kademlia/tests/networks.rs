@@ -98,7 +98,7 @@ fn item_expires_unless_renewed() {
     let mut net = Net::with_nodes(3);
     let item = Item::immutable("5:hello".into());
     assert_eq!(net.put(at(1), &item).copies, 3, "the node itself is one of the closest");
-    net.run(Duration::from_secs(2 * 60 * 60 - 120));
+    net.run(Duration::from_mins(118));
     assert_eq!(net.get(at(2), &item).copies, 3);
     net.run(Duration::from_secs(240));
     assert_eq!(net.get(at(2), &item).item, None);
@@ -108,11 +108,11 @@ fn item_expires_unless_renewed() {
 fn offline_node_leaves_routing_table_until_it_returns() {
     let mut net = Net::with_nodes(10);
     net.offline.extend([at(2), at(3)]);
-    net.run(Duration::from_secs(40 * 60));
+    net.run(Duration::from_mins(40));
     let knows = |net: &Net, number: u8| net.node(at(5)).contacts().any(|node| node.at == at(number));
     assert!(!knows(&net, 2) && !knows(&net, 3) && knows(&net, 4));
     net.offline.clear();
-    net.run(Duration::from_secs(40 * 60));
+    net.run(Duration::from_mins(40));
     assert!(knows(&net, 2) && knows(&net, 3));
 }
 
@@ -143,7 +143,7 @@ fn node_joins_network_despite_repeated_bootstrap_requests() {
 fn unresponsive_node_is_found_again_after_it_sends_query() {
     let mut net = Net::with_nodes(3);
     net.offline.insert(at(2));
-    net.run(Duration::from_secs(16 * 60)); // long enough for a ping to node 2 to time out
+    net.run(Duration::from_mins(16)); // long enough for a ping to node 2 to time out
     net.offline.clear();
     net.search(at(2), Search::Nodes(Id([1; 20])));
     net.run(Duration::from_secs(5));
@@ -159,7 +159,7 @@ fn routing_entry_is_replaced_if_node_restarts_with_new_id() {
         net.run(Duration::from_secs(90));
     }
     net.search(at(1), Search::Nodes(Id([1; 20])));
-    net.run(Duration::from_secs(16 * 60));
+    net.run(Duration::from_mins(16));
     let known: Vec<_> = net.node(at(1)).contacts().filter(|contact| contact.at == at(2)).collect();
     assert_eq!(known, [net.contact(2)]);
 }

@@ -30,7 +30,9 @@ fn netbelt_nodes_on_public_addresses_find_their_restarted_first_node() {
 
 #[test]
 fn public_router_and_lost_public_nodes_get_no_probes() {
-    let (router, lost, own) = (public(1), public(2), public(9));
+    let router = public(1);
+    let lost = public(2);
+    let own = public(9);
     let mut net = Net::with_nodes(0);
     net.strict.extend((1..9).map(public));
     for number in 1..=9 {

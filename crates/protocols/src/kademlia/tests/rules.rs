@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_wire::Wire;
 
 use super::net::{Net, at, config};
 use crate::kademlia::{
@@ -10,7 +11,6 @@ use crate::kademlia::{
 };
 use crate::protocol::Input;
 use crate::protocol::testing::{Bench, StepEffects};
-use netbelt_wire::Wire;
 
 fn node() -> Bench<Kademlia> {
     Bench::start(Kademlia::new(config(1)))
@@ -48,7 +48,8 @@ fn write_token_is_rejected_if_misused_or_expired() {
     let item = Item::immutable("1:a".into());
     let token = token(&mut node, at(2), item.target());
     let put = |node: &mut Bench<Kademlia>, from, item: &Item| {
-        let (token, item) = (token.clone(), item.clone());
+        let token = token.clone();
+        let item = item.clone();
         code(send_query(node, from, Method::Put { token, item, cas: None }))
     };
     assert_eq!(put(&mut node, at(3), &item), Some(Refusal::PROTOCOL), "another address");
@@ -60,7 +61,7 @@ fn write_token_is_rejected_if_misused_or_expired() {
         assert_eq!(put(&mut node, at(2), &item), None);
     }
     for _ in 0..2 {
-        node.advance_time(Duration::from_secs(5 * 60));
+        node.advance_time(Duration::from_mins(5));
         node.fire(crate::kademlia::Timer::Upkeep);
     }
     assert_eq!(put(&mut node, at(2), &item), Some(Refusal::PROTOCOL), "it is old");

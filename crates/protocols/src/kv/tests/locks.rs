@@ -1,5 +1,6 @@
 //! Which keys are in the queue of a lock.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -43,9 +44,10 @@ fn holder_that_overwrites_its_key_stays_the_holder() {
             run(&mut state, &Request::Grant { id, ttl: Duration::from_secs(9) });
             let id = state.store().leases().ids().next().unwrap();
             run(&mut state, &grant(1));
-            let (holder, waiter) = (enter(&mut state, id.get()), enter(&mut state, 1));
+            let holder = enter(&mut state, id.get());
+            let waiter = enter(&mut state, 1);
             run(&mut state, &txn([put_for(std::str::from_utf8(&holder.key).unwrap(), lifetime)]));
-            assert!(matches!(state.place_of(&waiter), Place::Behind(item) if item.key == holder.key));
+            assert_matches!(state.place_of(&waiter), Place::Behind(item) if item.key == holder.key);
             run(&mut state, &Request::Revoke(id));
             assert_eq!(state.place_of(&waiter) != Place::Holds, outlasts);
         }

@@ -6,7 +6,10 @@ mod restores;
 mod room;
 mod skips;
 
+use std::assert_matches;
+
 use bytes::Bytes;
+use netbelt_wire::defaults::CHUNK_BYTES;
 use proptest::prelude::*;
 
 use super::command::{Condition, Operation, Outcome, SessionId, SessionRequest};
@@ -17,7 +20,6 @@ use super::snapshot::{FORMAT, SnapshotError};
 use super::state::State;
 use super::store::Store;
 use super::view::ViewId;
-use netbelt_wire::defaults::CHUNK_BYTES;
 
 fn set(key: &str, value: &str) -> Operation {
     Operation::Set { key: Bytes::from(key.to_owned()), value: Bytes::from(value.to_owned()), condition: None }
@@ -135,7 +137,8 @@ proptest! {
     ) {
         // Use only eight sequence numbers, because the store remembers only eight outcomes per client.
         let mut state = State::default();
-        let (mut first, mut applied) = (std::collections::BTreeMap::new(), Vec::new());
+        let mut first = std::collections::BTreeMap::new();
+        let mut applied = Vec::new();
         for (key, sequence, conditional) in requests {
             let condition = conditional.then_some(Condition::Absent);
             let command = Operation::Set { key: Bytes::from(vec![key]), value: Bytes::from(vec![key]), condition };
@@ -211,14 +214,15 @@ fn state_with_evicted(names: impl IntoIterator<Item = String>) -> State {
 fn retry_from_evicted_client_does_not_overwrite_newer_value() {
     let mut state = state_with_evicted(["plain".to_owned(), "versioned;since=0".to_owned()]);
     state.apply(SessionRequest::once(set("k", "new")));
-    let (chunks, version) = (snapshot(&mut state), state.store().version());
+    let chunks = snapshot(&mut state);
+    let version = state.store().version();
     for mut state in [restore(chunks).unwrap(), state] {
         for name in ["plain", "versioned;since=0", "another;since=0"] {
             assert_eq!(state.apply(with_session(name, 1, set("k", "old"))), (Outcome::NameForgotten, None), "{name}");
             assert_eq!(state.apply(with_session(name, 2, set("k", "old"))), (Outcome::NameForgotten, None), "{name}");
         }
         assert_eq!(state.store().get(b"k").unwrap().value, "new");
-        assert!(matches!(set_old(&mut state, "other-0"), Outcome::Set { version: 3 }), "remembered");
+        assert_matches!(set_old(&mut state, "other-0"), Outcome::Set { version: 3 }, "remembered");
         let (outcome, _) = state.apply(with_session(&format!("later;since={version}"), 1, set("k", "later")));
         assert_eq!(outcome, Outcome::Set { version: version + 1 });
     }
@@ -238,10 +242,10 @@ fn new_client_is_accepted_after_others_are_evicted() {
     };
     for number in 0..=MAX_CLIENTS {
         let (outcome, _) = state.apply(with_session(&format!("{number};since=1"), 1, take()));
-        assert!(matches!(outcome, Outcome::ConditionFailed { .. }), "{number}: {outcome:?}");
+        assert_matches!(outcome, Outcome::ConditionFailed { .. }, "{number}: {outcome:?}");
     }
     assert_eq!(state.apply(with_session("0;since=1", 1, take())).0, Outcome::NameForgotten);
-    assert!(matches!(state.apply(with_session("new;since=1", 1, take())).0, Outcome::ConditionFailed { .. }));
+    assert_matches!(state.apply(with_session("new;since=1", 1, take())).0, Outcome::ConditionFailed { .. });
 }
 
 /// Some nodes may still run an older netbelt. Old and new nodes must reach the same state from the same log entries.
@@ -259,9 +263,9 @@ fn cluster_keeps_old_snapshot_format_until_upgraded() {
     let found = Operation::InitCluster { cluster: 2, keep_forgotten: true };
     assert_eq!(restored.apply(SessionRequest::once(found)).0, Outcome::ClusterInitialized { cluster: 1 });
     assert_eq!(snapshot(&mut restored)[0][0], 2);
-    assert!(matches!(set_old(&mut restored, "0"), Outcome::Set { .. }), "nobody kept its name");
+    assert_matches!(set_old(&mut restored, "0"), Outcome::Set { .. }, "nobody kept its name");
     assert_eq!(set_old(&mut restored, "1"), Outcome::NameForgotten, "it had to go for 0");
-    assert!(matches!(set_old(&mut state, "1"), Outcome::Set { version: 2 }), "here it is remembered");
+    assert_matches!(set_old(&mut state, "1"), Outcome::Set { version: 2 }, "here it is remembered");
 }
 
 #[test]
@@ -348,7 +352,9 @@ fn snapshot_is_split_into_chunks_of_expected_size() {
 fn snapshot_preserves_names_of_evicted_clients() {
     let mut forgotten = Forgotten::default();
     let names = FORGOTTEN_GENERATION * (FORGOTTEN_GENERATIONS + 1) + 70_000;
-    (0..names).for_each(|number| forgotten.add(&number.to_be_bytes(), 0));
+    for number in 0..names {
+        forgotten.add(&number.to_be_bytes(), 0);
+    }
     let mut state = State::restore(Store::default(), Sessions::restore(0, Vec::new(), Some(forgotten)), None);
     let chunks = snapshot(&mut state);
     assert!(chunks.iter().all(|chunk| chunk.len() <= CHUNK_BYTES + 300));

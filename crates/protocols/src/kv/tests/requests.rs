@@ -1,8 +1,11 @@
 //! Transactions, history and leases. The simulator's crate also compares them with a model, on random requests.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_wire::Wire;
+use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 use super::{chunks, restore, set, snapshot};
 use crate::kv::entry::Entry;
@@ -14,8 +17,6 @@ use crate::kv::{Gone, KeyValue, Outcome, SessionId, SessionRequest, State};
 use crate::memory::{HistoryRoom, Limits};
 use crate::replicated::Application;
 use crate::wire::testing::encoded;
-use netbelt_wire::Wire;
-use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 const TTL: Duration = Duration::from_secs(1);
 
@@ -141,8 +142,10 @@ fn rejected_request_changes_nothing() {
 #[test]
 fn writes_are_counted_from_the_switch() {
     let mut state = State::default();
-    (0..2).for_each(|_| drop(state.apply(SessionRequest::once(set("a", "v")))));
-    assert!(matches!(run(&mut state, &grant(1)), Reply::Rejected { why: Rejection::NotSwitched, .. }));
+    for _ in 0..2 {
+        state.apply(SessionRequest::once(set("a", "v")));
+    }
+    assert_matches!(run(&mut state, &grant(1)), Reply::Rejected { why: Rejection::NotSwitched, .. });
     assert_eq!(snapshot(&mut state)[0][0], 2, "the store has not switched");
     run(&mut state, &Request::Switch);
     run(&mut state, &txn([put("a")]));
@@ -162,7 +165,8 @@ fn read_sees_earlier_write_of_its_transaction_and_compare_does_not() {
 
 #[test]
 fn retry_gets_first_results_while_the_history_has_them() {
-    let (mut state, request) = (sample(), txn([delete("a"), list(None)]));
+    let mut state = sample();
+    let request = txn([delete("a"), list(None)]);
     let first = run_as(&mut state, Some("retrier"), &request);
     run(&mut state, &txn([put("a")]));
     let mut state = restore(snapshot(&mut state)).unwrap();
@@ -186,7 +190,7 @@ fn transaction_of_evicted_client_is_rejected() {
 fn deepest_transaction_and_its_reply_survive_encoding() {
     let nested = (1..MAX_OPERATIONS).fold(delete("a"), |op, _| Op::Txn(op.into()));
     let reply = run(&mut sample(), &txn([nested]));
-    assert!(matches!(reply, Reply::Txn { version: 4, .. }));
+    assert_matches!(reply, Reply::Txn { version: 4, .. });
     assert_eq!(Reply::decode(encoded(&reply)), Ok(reply));
 }
 
@@ -219,11 +223,13 @@ fn history_drops_whole_versions_and_keeps_the_newest() {
 fn large_version_is_trimmed_and_freed_in_slices_and_not_while_it_is_held() {
     let mut state = switched();
     state.allow_holds(u64::MAX);
-    (0..3000)
-        .for_each(|number| drop(run(&mut state, &txn([Op::Put(Put::new(format!("{number}").into(), Bytes::new()))]))));
+    for number in 0..3000 {
+        run(&mut state, &txn([Op::Put(Put::new(format!("{number}").into(), Bytes::new()))]));
+    }
     run(&mut state, &txn([delete("")]));
     state.apply_entry(Entry::LimitHistory(0), false);
-    let (store, version) = (&mut state.store, 3001);
+    let store = &mut state.store;
+    let version = 3001;
     let hold = store.hold(version - 1);
     store.put(version + 1, b"a", Bytes::new(), None);
     assert_eq!([(); 3].map(|()| store.settle(&mut 1001)), [false, false, true]);
@@ -290,7 +296,8 @@ fn compaction_keeps_the_changes_of_its_version() {
 
 #[test]
 fn lease_outlasts_its_time_and_the_tick_that_began_before_its_keep_alive() {
-    let (mut state, instant) = (sample(), Duration::from_micros(1));
+    let mut state = sample();
+    let instant = Duration::from_micros(1);
     state.apply_entry(Entry::Tick(TTL), false);
     run(&mut state, &Request::KeepAlive(vec![lease(1)]));
     state.apply_entry(Entry::Tick(MAX_TICK + TTL - instant), false);
@@ -303,7 +310,9 @@ fn lease_outlasts_its_time_and_the_tick_that_began_before_its_keep_alive() {
 #[test]
 fn leases_without_keys_end_in_slices_and_without_a_version() {
     let mut state = switched();
-    (0..=MAX_ENDS_PER_TICK as i64).for_each(|id| drop(run(&mut state, &grant(id + 1))));
+    for id in 0..=MAX_ENDS_PER_TICK as i64 {
+        run(&mut state, &grant(id + 1));
+    }
     for left in [1, 0] {
         state.apply_entry(Entry::Tick(2 * TTL), false);
         assert_eq!((state.store().leases().count(), state.store().version()), (left, 0));
@@ -313,7 +322,9 @@ fn leases_without_keys_end_in_slices_and_without_a_version() {
 #[test]
 fn lease_of_a_put_ends_with_its_key() {
     let mut state = switched();
-    (0..3).for_each(|_| drop(run(&mut state, &txn([put_for("a", Lifetime::Ttl(TTL))]))));
+    for _ in 0..3 {
+        run(&mut state, &txn([put_for("a", Lifetime::Ttl(TTL))]));
+    }
     assert_eq!(state.store().leases().count(), 1);
     run(&mut state, &txn([delete("a")]));
     assert_eq!(state.store().memory(), 0);
@@ -321,7 +332,8 @@ fn lease_of_a_put_ends_with_its_key() {
 
 #[test]
 fn backup_has_the_keys_and_leases_of_its_start_and_no_history() {
-    let (mut state, start) = (sample(), sample());
+    let mut state = sample();
+    let start = sample();
     let view = state.open_backup(false);
     run(&mut state, &txn([put_for("a", Lifetime::Lease(lease(1))), put("c")]));
     let restored = restore(chunks(&mut state, view)).unwrap();
@@ -381,7 +393,8 @@ fn view_with_many_steps_keeps_them_while_the_store_compacts() {
         run(&mut state, &txn([put(&(number % 300).to_string())]));
     }
     run(&mut state, &Request::Compact(100));
-    let (before, view) = (state.clone(), state.open_view());
+    let before = state.clone();
+    let view = state.open_view();
     run(&mut state, &Request::Compact(1000));
     assert_eq!(restore(chunks(&mut state, view)).unwrap(), before);
 }

@@ -1,5 +1,6 @@
 //! Backups, staged restores, and entries that are applied in slices.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -82,7 +83,9 @@ fn entries() -> impl Strategy<Value = Vec<Entry>> {
 
 fn state_after(entries: Vec<Entry>) -> State {
     let mut state = new_state();
-    entries.into_iter().for_each(|entry| drop(state.apply_entry(entry, false)));
+    for entry in entries {
+        state.apply_entry(entry, false);
+    }
     state
 }
 
@@ -94,7 +97,8 @@ fn backup(state: &mut State) -> Vec<Bytes> {
 }
 
 fn read(backup: Vec<Bytes>) -> Part {
-    let (mut reader, mut items) = (Reader::default(), Vec::new());
+    let mut reader = Reader::default();
+    let mut items = Vec::new();
     for chunk in backup {
         reader.read_records(chunk, |key, record| items.push(Item { key, record })).unwrap();
     }
@@ -113,7 +117,9 @@ fn answers(state: &State) -> Part {
 fn rank(part: &mut Part) -> u64 {
     let ranks =
         Ranks::of(part.items.iter().flat_map(|item| [item.record.created, item.record.current.version]).collect());
-    part.items.iter_mut().for_each(|item| ranks.renumber(&mut item.record));
+    for item in &mut part.items {
+        ranks.renumber(&mut item.record);
+    }
     ranks.highest()
 }
 
@@ -166,7 +172,8 @@ fn why(reply: &Reply) -> Option<Rejection> {
 proptest! {
     #[test]
     fn restored_store_gives_the_same_answers(source in entries(), target in entries()) {
-        let (mut source, mut target) = (state_after(source), state_after(target));
+        let mut source = state_after(source);
+        let mut target = state_after(target);
         let offline = seeded(&mut source);
         let mut online = new_state();
         run_all(&mut online, &requests(&mut source, Scope::Empty, Some(SKIP)));
@@ -181,8 +188,10 @@ proptest! {
 
     #[test]
     fn stopped_restore_leaves_the_old_data_and_can_continue_after_a_snapshot(source in entries(), target in entries()) {
-        let (mut source, mut target) = (state_after(source), state_after(target));
-        let (old, version) = (answers(&target), target.store.version());
+        let mut source = state_after(source);
+        let mut target = state_after(target);
+        let old = answers(&target);
+        let version = target.store.version();
         for request in requests(&mut source, Scope::All, Some(SKIP)) {
             prop_assert_eq!((&answers(&target), target.store.version()), (&old, version));
             prop_assert_eq!(read(backup(&mut target)).items.len(), old.items.len());
@@ -199,7 +208,8 @@ proptest! {
     fn forced_restore_leaves_keys_with_a_lease_as_they_are(before in entries(), after in entries(), is_own in any::<bool>()) {
         let mut source = state_after(before.clone());
         let mut target = state_after([before, after].concat());
-        let (old, version) = (read(backup(&mut target)), target.store.version());
+        let old = read(backup(&mut target));
+        let version = target.store.version();
         let summary = run_all(&mut target, &requests(&mut source, Scope::Permanent, (!is_own).then_some(SKIP)));
         let new = read(backup(&mut target));
         let leased: Vec<_> = old.items.iter().filter(|item| item.record.lease.is_some()).collect();
@@ -218,9 +228,11 @@ proptest! {
     #[test]
     fn size_of_the_slices_changes_nothing(source in entries(), entries in entries(), budget in 1..4usize, is_own in any::<bool>()) {
         let restoring = requests(&mut state_after(source), Scope::Permanent, (!is_own).then_some(SKIP));
-        let (mut whole, mut sliced) = (new_state(), new_state());
+        let mut whole = new_state();
+        let mut sliced = new_state();
         for entry in entries.into_iter().chain(restoring.iter().map(entry)).chain([Entry::Tick(2 * TTL)]) {
-            let (before, view) = (snapshot(&mut sliced), sliced.open_view());
+            let before = snapshot(&mut sliced);
+            let view = sliced.open_view();
             prop_assert_eq!(in_slices(&mut sliced, entry.clone(), budget), whole.apply_entry(entry, true));
             prop_assert_eq!(&sliced, &whole);
             prop_assert_eq!(chunks(&mut sliced, view), before);
@@ -344,7 +356,7 @@ fn update_gives_each_revision_a_version_and_can_be_repeated() {
         [(7, "b", 1), (7, "a", 1), (8, "b", 2), (9, "x", 0), (10, "a", 0), (11, "c", 1), (12, "a", 1), (13, "b", 3)];
     let update = Request::Restore(Restore::Follow(Update { changes: changes.map(change).into(), leases: Vec::new() }));
     let mut state = new_state();
-    assert!(matches!(run(&mut state, &update), Reply::Rejected { version: 0, why: Rejection::NoLease, .. }));
+    assert_matches!(run(&mut state, &update), Reply::Rejected { version: 0, why: Rejection::NoLease, .. });
     run(&mut state, &grant(1));
     assert!(state.would_exceed(&update.encode(None).unwrap(), 1000));
     for base in [0, 6] {

@@ -7,11 +7,10 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::requests::{delete, grant, lease, put, put_bytes, put_for, run, switched, txn};
-use crate::kv::State;
-use crate::kv::lock;
 use crate::kv::request::Request;
 use crate::kv::room::ceiling;
 use crate::kv::txn::{Compare, Delete, Lifetime, Op, Put, Relation, Span, Target, Txn};
+use crate::kv::{State, lock};
 
 const LIMIT: u64 = 64 << 10;
 const HOUR: Duration = Duration::from_secs(3600);
@@ -58,7 +57,8 @@ fn alarm_closes_the_reserve() {
 
 #[test]
 fn full_store_accepts_concurrent_overwrites_deletes_and_keep_alives() {
-    let (state, mut in_flight) = (full(), 0);
+    let state = full();
+    let mut in_flight = 0;
     let overwrite = || txn([put_bytes("a", 60_000)]);
     for request in [overwrite(), overwrite(), txn([delete("")]), Request::KeepAlive(vec![lease(1)]), overwrite()] {
         in_flight += state.admit(&request.encode(None).unwrap(), LIMIT, in_flight).unwrap();
@@ -95,7 +95,8 @@ proptest! {
 
     #[test]
     fn writes_in_flight_leave_the_room_of_locks(steps in prop::collection::vec((transactions(), 0..4_usize), 1..40)) {
-        let (mut state, mut in_flight) = (switched(), VecDeque::<(Request, u64)>::new());
+        let mut state = switched();
+        let mut in_flight = VecDeque::<(Request, u64)>::new();
         run(&mut state, &grant(1));
         for (request, kept) in steps {
             let taken = in_flight.iter().map(|(_, room)| room).sum();

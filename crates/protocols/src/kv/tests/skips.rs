@@ -1,8 +1,9 @@
 //! Requests that skip versions.
 
+use netbelt_wire::versions::MAX_SKIP;
+
 use crate::kv::entry::Entry;
 use crate::kv::{EncodedRequest, SessionRequest, State};
-use netbelt_wire::versions::MAX_SKIP;
 
 const NOW: u64 = 1_800_000_000_000_000;
 

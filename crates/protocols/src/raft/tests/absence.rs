@@ -11,7 +11,8 @@ const ROOM: u64 = 20;
 fn limited(mut node: TestNode) -> TestNode {
     let absent = ROOM as usize * (entries(1, &[1])[0].size() + ENTRY_MEMORY);
     node.machine.log_memory = LogMemory { usual: absent, most: 4 * absent, absent, spare_entries: 0, spare_bytes: 0 };
-    (node.machine.config.memory_bytes, node.machine.config.retained_bytes) = (0, 1);
+    node.machine.config.memory_bytes = 0;
+    node.machine.config.retained_bytes = 1;
     node
 }
 
@@ -39,7 +40,8 @@ impl TestNode {
     /// Commits `count` empty entries together with n2, in either role.
     fn commit_entries(&mut self, count: u64) {
         for _ in 0..count {
-            let (term, last) = (self.machine.term().0, self.machine.log().last().index.0);
+            let term = self.machine.term().0;
+            let last = self.machine.log().last().index.0;
             if self.machine.role() == RoleName::Leader {
                 self.propose("");
                 self.fire(Timer::Flush);
@@ -109,7 +111,8 @@ fn log_is_freed_for_good_if_the_member_never_returns() {
 
 #[test]
 fn idle_nodes_free_the_log_after_the_member_has_returned() {
-    let (mut leader, mut follower) = (leader(), follower());
+    let mut leader = leader();
+    let mut follower = follower();
     follower.observe(Observation::Refused(n(3)));
     leader.commit_entries(9);
     follower.commit_entries(9);
@@ -165,7 +168,8 @@ fn deposed_leader_keeps_the_log_for_the_absent_member() {
 #[test]
 fn snapshot_frees_only_the_entries_beyond_the_limit() {
     let mut node = limited(TestNode::leader(2, &[1; 30]));
-    (node.machine.config.memory_bytes, node.machine.log_memory.usual) = (usize::MAX, usize::MAX);
+    node.machine.config.memory_bytes = usize::MAX;
+    node.machine.log_memory.usual = usize::MAX;
     node.matched(2, 2, 31);
     assert_eq!(node.machine.log().len(), 31);
     node.snapshot();

@@ -1,5 +1,7 @@
 //! Applying committed entries, and persisting the commit index.
 
+use std::assert_matches;
+
 use super::*;
 
 #[test]
@@ -15,7 +17,7 @@ fn large_commit_is_applied_in_batches() {
     assert_eq!(node.fire(Timer::Apply).committed().len(), 4096);
     let effects = node.fire(Timer::Apply);
     assert_eq!((effects.committed().last(), effects.timers.len()), (Some(&Index(10_000)), 0));
-    assert!(matches!(effects.events.last(), Some(Event::ReadReady { .. })));
+    assert_matches!(effects.events.last(), Some(Event::ReadReady { .. }));
 }
 
 /// The commit index is persisted, so that a restarted node can serve its committed data even without a majority.
@@ -26,7 +28,7 @@ fn restarted_node_applies_committed_entries_without_leader() {
     let mut records = vec![hard_state_record(1, None), Record::Append(entries(1, &[1]))];
     let effects = node.append(2, 1, (1, 1), &[1, 1], 2);
     assert!(effects.timers.contains_key(&Timer::Note));
-    assert!(matches!(effects.persisted[..], [Record::Append(_)]), "it is not known before the append: {effects:?}");
+    assert_matches!(effects.persisted[..], [Record::Append(_)], "it is not known before the append: {effects:?}");
     records.extend(effects.persisted);
     let effects = node.append(2, 1, (1, 3), &[1], 3);
     assert!(
@@ -35,14 +37,14 @@ fn restarted_node_applies_committed_entries_without_leader() {
     );
     records.extend(effects.persisted);
     let effects = node.fire(Timer::Note);
-    assert!(matches!(effects.persisted[..], [Record::Committed(Index(3))]), "nothing else comes: {effects:?}");
+    assert_matches!(effects.persisted[..], [Record::Committed(Index(3))], "nothing else comes: {effects:?}");
     records.extend(effects.persisted);
     assert!(node.fire(Timer::Note).persisted.is_empty(), "once is enough");
 
     let config = node.machine.config.clone();
     let mut restarted = TestNode::unstarted(Raft::recover(config, records).unwrap());
     let events = restarted.step(Input::Started).events;
-    assert!(matches!(&events[..], [Event::Committed(entries)] if entries.len() == 3), "{events:?}");
+    assert_matches!(&events[..], [Event::Committed(entries)] if entries.len() == 3, "{events:?}");
     assert_eq!((restarted.machine.commit_index(), restarted.machine.log().last().index), (Index(3), Index(4)));
 }
 
@@ -56,7 +58,7 @@ fn commit_index_is_persisted_again_after_snapshot() {
     let end_records = node.step(Input::Requested(Command::EndSnapshot)).persisted;
     node.append(2, 1, (1, 3), &[1], 4);
     let effects = node.append(2, 1, (1, 4), &[1], 4).persisted;
-    assert!(matches!(effects[..], [Record::Committed(Index(4)), Record::Append(_)]), "{effects:?}");
+    assert_matches!(effects[..], [Record::Committed(Index(4)), Record::Append(_)], "{effects:?}");
     let raft = Raft::recover(node.machine.config.clone(), begin_records.into_iter().chain(end_records)).unwrap();
     assert_eq!((raft.commit_index(), raft.last_applied()), (Index(3), Index(3)));
 }

@@ -1,5 +1,7 @@
 //! Validation of settings and node ids.
 
+use std::assert_matches;
+
 use super::*;
 
 #[test]
@@ -11,7 +13,7 @@ fn error_for_invalid_settings_suggests_a_fix() {
     assert!(slow.validate().unwrap_err().to_string().contains("at most half of the shortest election timeout"));
     let fixed = Config { election_timeout: ms(150)..=ms(150), ..good.clone() };
     assert!(fixed.validate().unwrap_err().to_string().contains("range"));
-    assert!(matches!(Config { id: n(9), ..good }.validate(), Err(ConfigError::NotAMember(_))));
+    assert_matches!(Config { id: n(9), ..good }.validate(), Err(ConfigError::NotAMember(_)));
 }
 
 #[test]

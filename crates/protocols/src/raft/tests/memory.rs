@@ -37,7 +37,9 @@ fn snapshot_transfer_is_aborted_if_the_log_outgrows_the_limit() {
 #[test]
 fn large_uncommitted_entry_is_not_averaged_with_small_committed_ones() {
     let mut node = TestNode::established_leader();
-    (0..100).for_each(|_| drop(commit(&mut node)));
+    for _ in 0..100 {
+        commit(&mut node);
+    }
     node.step(Input::Requested(Command::Propose { ticket: Ticket(1), command: vec![0; 10_000].into() }));
     node.fire(Timer::Flush);
     assert_eq!(node.machine.uncommitted_bytes(), 10_016);
@@ -47,7 +49,9 @@ fn large_uncommitted_entry_is_not_averaged_with_small_committed_ones() {
 fn leader_keeps_many_entries_only_until_a_missing_follower_has_them() {
     let mut node = TestNode::established_leader();
     node.machine.log_memory.spare_entries = 2;
-    (0..9).for_each(|_| drop(commit(&mut node)));
+    for _ in 0..9 {
+        commit(&mut node);
+    }
     assert_eq!(node.machine.log().first_index(), Index(1));
     for (matched, first) in [(3, 4), (11, 11)] {
         node.matched(3, 1, matched);

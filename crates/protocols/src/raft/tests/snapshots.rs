@@ -1,5 +1,7 @@
 //! Tests of taking, sending and installing snapshots, and of log compaction (Raft §7, Figure 13).
 
+use std::assert_matches;
+
 use super::*;
 
 /// Returns a follower that has applied `through` entries of term 1.
@@ -72,7 +74,7 @@ fn snapshot_replaces_only_applied_entries() {
     let mut node = without_retained_entries(follower_with_applied(3));
     node.append(2, 1, (1, 3), &[1], 3);
     let records = node.snapshot();
-    assert!(matches!(&records[0], Record::SnapshotBegin(Checkpoint { last, .. }) if *last == at(1, 3)));
+    assert_matches!(&records[0], Record::SnapshotBegin(Checkpoint { last, .. }) if *last == at(1, 3));
     assert_eq!(records[1], Record::SnapshotTail(entries(4, &[1])), "what came after it is kept with it");
     assert_eq!((node.machine.log().first_index(), node.machine.snapshot()), (Index(4), at(1, 3)));
 }
@@ -122,7 +124,7 @@ fn crash_during_snapshot_loses_no_entries() {
     assert_eq!(without, Raft::recover(config(), records.clone()).unwrap());
     assert_eq!(without.hard_state(), node.machine.hard_state());
     let unfinished = Raft::recover(config(), records[before..records.len() - 1].iter().cloned());
-    assert!(matches!(unfinished, Err(ConfigError::Incomplete(_))), "but before that it is");
+    assert_matches!(unfinished, Err(ConfigError::Incomplete(_)), "but before that it is");
 }
 
 #[test]
@@ -158,7 +160,7 @@ fn follower_persists_snapshot_chunks_before_acknowledging() {
         "its end is durable before anybody is told"
     );
     assert_eq!(effects.outcomes(), [AppendOutcome::Matched(Index(9))]);
-    assert!(matches!(effects.events[1], Event::Restored { last } if last == at(1, 9)));
+    assert_matches!(effects.events[1], Event::Restored { last } if last == at(1, 9));
     assert_eq!((node.machine.log().base(), node.machine.last_applied()), (at(1, 9), Index(9)));
     node.append(2, 1, (1, 9), &[1], 10);
     assert_eq!(node.machine.commit_index(), Index(10), "the log goes on from there");
@@ -206,9 +208,7 @@ fn leader_sends_snapshot_if_follower_needs_compacted_entries() {
     assert_eq!(effects.chunks_wanted(), [0]);
     let offer = |number, done| Command::OfferChunk { to: n(3), number, data: Bytes::from_static(b"x"), done };
     let effects = node.step(Input::Requested(offer(0, false)));
-    assert!(
-        matches!(&effects.sent[0].1.body, Body::InstallSnapshot(part) if part.last == at(2, 3) && part.number == 0)
-    );
+    assert_matches!(&effects.sent[0].1.body, Body::InstallSnapshot(part) if part.last == at(2, 3) && part.number == 0);
     let request_chunk = |next| Body::Installing { last: at(2, 3), next };
     assert_eq!(node.receive(3, 2, request_chunk(1)).chunks_wanted(), [1]);
     node.step(Input::Requested(offer(1, false)));

@@ -1,5 +1,7 @@
 //! Tests of heartbeats and timeouts when disks are slow or stalled.
 
+use std::assert_matches;
+
 use super::*;
 
 const MS: Duration = Duration::from_millis(1);
@@ -60,7 +62,7 @@ fn heartbeat_replies_are_enough_to_confirm_leadership() {
     }
     assert_eq!(node.machine.role(), RoleName::Leader);
     let effects = node.receive(2, 2, heartbeat_reply(1));
-    assert!(matches!(&effects.events[..], [Event::ReadReady { .. }]), "{effects:?}");
+    assert_matches!(&effects.events[..], [Event::ReadReady { .. }], "{effects:?}");
     assert_eq!(node.machine.progress().unwrap()[&n(2)].match_index, Index(2), "and nothing is known of its log");
     node.receive(3, 2, heartbeat_reply(9));
     assert_eq!(node.machine.counters().bad_messages, 1, "there was no such round");

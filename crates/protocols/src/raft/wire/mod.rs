@@ -4,13 +4,13 @@
 //! the indices follow from `prev`. A disk record stores only the index of its first entry.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::{Wire, WireError, at_end, put_sized, take_bool, take_sized};
 
 use super::configuration::{Configuration, Member, Refusal};
 use super::message::{Append, AppendOutcome, Ballot, Body, InstallSnapshot, Message, Round};
 use super::record::{Checkpoint, HardState, Record};
 use super::types::{Entry, Index, Payload, Position, Term};
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::{Wire, WireError, at_end, put_sized, take_bool, take_sized};
 
 mod tag {
     //! The first byte of a message. Tags 7, 8 and 12 are used by the messages of `replicated`.
@@ -110,13 +110,15 @@ impl Wire for Message {
         let term = Term(from.try_get_u64()?);
         let body = match tag {
             tag::REQUEST_VOTE => {
-                let (ballot, last) = (take_ballot(from)?, take_position(from)?);
+                let ballot = take_ballot(from)?;
+                let last = take_position(from)?;
                 Body::RequestVote { ballot, last, transfer: take_bool(from)? }
             }
             tag::VOTE => Body::Vote { ballot: take_ballot(from)?, granted: take_bool(from)? },
             tag::APPEND => {
                 let prev = take_position(from)?;
-                let (commit, round) = (Index(from.try_get_u64()?), Round(from.try_get_u64()?));
+                let commit = Index(from.try_get_u64()?);
+                let round = Round(from.try_get_u64()?);
                 Body::Append(Append { prev, entries: take_entries(from, prev.index)?, commit, round })
             }
             tag::APPENDED => {
@@ -204,7 +206,8 @@ impl Wire for Record {
             kind::HARD_STATE => Self::HardState(take_hard_state(from)?),
             kind::APPEND => Self::Append(take_numbered_entries(from)?),
             kind::SNAPSHOT_BEGIN => {
-                let (last, configuration) = (take_position(from)?, take_configuration(from)?);
+                let last = take_position(from)?;
+                let configuration = take_configuration(from)?;
                 Self::SnapshotBegin(Checkpoint { last, configuration, hard_state: take_hard_state(from)? })
             }
             kind::SNAPSHOT_TAIL => Self::SnapshotTail(take_numbered_entries(from)?),

@@ -1,11 +1,11 @@
 //! Tests of sending a snapshot (a full copy of the leader's state) to a follower.
 
 use bytes::Bytes;
+use netbelt_wire::time::Time;
 
 use super::node::{TestNode, at, config, entries, epoch, events, leader, sent_to, state_chunks};
 use crate::protocol::testing::StepEffects;
 use crate::replica::{Body, Event, Offset, Position, Replica, Timer};
-use netbelt_wire::time::Time;
 
 fn chunk_numbers(effects: &StepEffects<Replica>) -> Vec<u64> {
     let number = |body| if let Body::Chunk(chunk) = body { Some(chunk.number) } else { None };
@@ -15,7 +15,8 @@ fn chunk_numbers(effects: &StepEffects<Replica>) -> Vec<u64> {
 /// Makes the leader start to send a snapshot of its state to node 2.
 fn begin_copy(leader: &mut TestNode) -> StepEffects<Replica> {
     let Some((epoch, _)) = leader.machine.log().histories().last().copied() else { panic!("it leads") };
-    let (base, last) = (Offset(0), Offset(0));
+    let base = Offset(0);
+    let last = Offset(0);
     leader.receive(2, 1, Body::Histories { epoch, sent: Time::ZERO, histories: Vec::new(), base, last, whole: true })
 }
 

@@ -1,6 +1,9 @@
 //! Tests of the leader, mainly with followers that are slow, down or returning.
 
+use std::assert_matches;
 use std::time::Duration;
+
+use netbelt_wire::time::Time;
 
 use super::node::{TestNode, leader, n, sent_to};
 use crate::one_way::Pinging;
@@ -10,7 +13,6 @@ use crate::replica::{
     Ask, Body, Command, Config, Epoch, Event, Offset, Position, Promise, Record, Replica, Replication, RequestError,
     RequestId, RoleName, Rule, StateHash, Term, Timer,
 };
-use netbelt_wire::time::Time;
 
 /// Returns the configuration of node 1 in a cluster of size `nodes`. By default, the leader is chosen without voting.
 fn config(nodes: usize) -> Config {
@@ -19,7 +21,8 @@ fn config(nodes: usize) -> Config {
 
 /// Delivers a rejection from node 2, which has only the first entry. It answers a message from time zero.
 fn reject(bench: &mut TestNode, whole: bool) -> StepEffects<Replica> {
-    let (epoch, first) = (bench.machine.log().last().epoch, Offset(1));
+    let epoch = bench.machine.log().last().epoch;
+    let first = Offset(1);
     let histories = vec![(epoch, first)];
     bench.receive(2, 1, Body::Histories { epoch, sent: Time::ZERO, histories, base: Offset(0), last: first, whole })
 }
@@ -100,7 +103,8 @@ fn leader_resends_less_often_if_follower_is_slow() {
 #[test]
 fn candidate_retries_after_short_random_delay() {
     let vote = Config { rule: Rule::Vote, ..config(3) };
-    let (timeout, fixed) = (vote.election_timeout.clone(), vote.timeout()..=vote.timeout());
+    let timeout = vote.election_timeout.clone();
+    let fixed = vote.timeout()..=vote.timeout();
     let spread = *timeout.end() - *timeout.start();
     let mut bench = TestNode::new(vote.clone());
     bench.advance_time(*timeout.end());
@@ -185,7 +189,7 @@ fn node_reports_empty_log_if_its_state_is_corrupt() {
     bench.machine.has_hash_mismatch = true;
     bench.advance_time(Duration::from_secs(2));
     let sent = bench.fire(Timer::Heartbeat).sent;
-    assert!(matches!(sent[0].1.body, Body::Alive { last: Position::ORIGIN, .. }));
+    assert_matches!(sent[0].1.body, Body::Alive { last: Position::ORIGIN, .. });
 }
 
 #[test]
@@ -202,7 +206,7 @@ fn leader_pauses_writes_when_successor_has_almost_caught_up() {
     bench.appended(2, 500);
     assert!(bench.write(2, "key", "value").events.is_empty(), "it would never have everything");
     let again = bench.step(step_down(None)).events;
-    assert!(matches!(&again[..], [Event::Answered { answer: Err(RequestError::HandingOver), .. }]), "{again:?}");
+    assert_matches!(&again[..], [Event::Answered { answer: Err(RequestError::HandingOver), .. }], "{again:?}");
     let all = bench.machine.log().last().offset.0;
     let after_ack = bench.appended(2, all);
     let has_take_over =
@@ -215,7 +219,7 @@ fn leader_pauses_writes_when_successor_has_almost_caught_up() {
     bench.advance_time(Duration::from_secs(60));
     bench.fire(Timer::Heartbeat);
     let dead = bench.step(step_down(Some(n(2)))).events;
-    assert!(matches!(&dead[..], [Event::Answered { answer: Err(RequestError::Unheard(_)), .. }]), "{dead:?}");
+    assert_matches!(&dead[..], [Event::Answered { answer: Err(RequestError::Unheard(_)), .. }], "{dead:?}");
 }
 
 /// A leader that steps down must send `TakeOver` to one follower at a time. Otherwise, two followers could lead in the same term.

@@ -4,13 +4,13 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use netbelt_wire::Wire;
+use netbelt_wire::time::Time;
 
 use super::node::{TestNode, at, config, entries, leader, n, sent_to};
 use crate::protocol::testing::StepEffects;
 use crate::protocol::{Input, Observation, Protocol};
 use crate::replica::{Body, Config, Message, Position, Replica, RoleName, Rule, Timer};
-use netbelt_wire::Wire;
-use netbelt_wire::time::Time;
 
 const TICK: Duration = Duration::from_millis(50);
 const DELAY: Duration = Duration::from_millis(200);
@@ -69,13 +69,19 @@ fn check_transfer(is_full_copy: bool, bytes_per_second: u32, lose: fn(&mut Link)
     let voting = |id| Config { rule: Rule::Vote, ..config(id) };
     let mut leader = leader(Config { backlog: if is_full_copy { 1 << 20 } else { 1 << 30 }, ..voting(1) });
     let mut follower = TestNode::new(voting(2));
-    (0..VALUES as u64).for_each(|id| drop(leader.write(id, &format!("k{id}"), &"x".repeat(VALUE_BYTES))));
-    (0..100).for_each(|_| drop(leader.fire(Timer::Snapshot)));
+    for id in 0..VALUES as u64 {
+        leader.write(id, &format!("k{id}"), &"x".repeat(VALUE_BYTES));
+    }
+    for _ in 0..100 {
+        leader.fire(Timer::Snapshot);
+    }
     leader.observe(Observation::RoundTrip(n(2), 2 * DELAY));
     follower.observe(Observation::RoundTrip(n(1), 2 * DELAY));
-    let (data, end) = (VALUES * VALUE_BYTES, leader.machine.applied());
+    let data = VALUES * VALUE_BYTES;
+    let end = leader.machine.applied();
     let limit = Duration::from_secs(data as u64) / bytes_per_second * 3 / 2 + Duration::from_secs(5);
-    let (mut link, mut lose) = (Link { bytes_per_second, ..Link::default() }, Some(lose));
+    let mut link = Link { bytes_per_second, ..Link::default() };
+    let mut lose = Some(lose);
     for tick in 0.. {
         if tick % 40 == 0 {
             leader.observe(Observation::Pulse(n(2)));
@@ -121,8 +127,12 @@ fn transfer_goes_on_after_broken_connection() {
 fn interrupted_copy(rule: Rule, seconds: u64) -> (TestNode, TestNode) {
     let mut leader = leader(Config { rule, backlog: 1 << 20, ..config(1) });
     let mut follower = TestNode::new(Config { rule, ..config(2) });
-    (0..VALUES as u64).for_each(|id| drop(leader.write(id, &format!("k{id}"), &"x".repeat(VALUE_BYTES))));
-    (0..100).for_each(|_| drop(leader.fire(Timer::Snapshot)));
+    for id in 0..VALUES as u64 {
+        leader.write(id, &format!("k{id}"), &"x".repeat(VALUE_BYTES));
+    }
+    for _ in 0..100 {
+        leader.fire(Timer::Snapshot);
+    }
     leader.observe(Observation::RoundTrip(n(2), 2 * DELAY));
     follower.observe(Observation::RoundTrip(n(1), 2 * DELAY));
     run_until(&mut leader, &mut follower, |follower| follower.received_copy() > Some(4_000_000));

@@ -1,5 +1,6 @@
 //! The rules that keep each acknowledged write: current reads, nodes that rejoin, and changes of the nodes.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -33,7 +34,7 @@ fn leader_answers_reads_after_one_round_that_follows_them() {
     assert_eq!((answers(&node.ask(1, read())), answers(&node.ask(2, Ask::Confirm))), (vec![], vec![]));
     assert_eq!(sent_to(&node.fire(Timer::Flush), 2).len(), 1);
     assert_eq!(answers(&node.appended_late(2, 1, before)), []);
-    assert!(matches!(answers(&node.appended(2, 1))[..], [Ok(Answer::Value { .. }), Ok(Answer::Done)]));
+    assert_matches!(answers(&node.appended(2, 1))[..], [Ok(Answer::Value { .. }), Ok(Answer::Done)]);
 }
 
 #[test]
@@ -51,7 +52,7 @@ fn follower_waits_for_the_commit_of_entries_that_it_has() {
     node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 1);
     assert_eq!(answers(&node.ask(2, read())), []);
     let answered = answers(&node.append(1, at(1, 2), Vec::new(), 2));
-    assert!(matches!(answered[..], [Ok(Answer::Value { value: Some(_), .. })]), "{answered:?}");
+    assert_matches!(answered[..], [Ok(Answer::Value { value: Some(_), .. })], "{answered:?}");
 }
 
 #[test]
@@ -143,7 +144,7 @@ fn change_needs_a_complete_majority_or_without_votes_all_nodes() {
 fn change_rejects_a_node_that_has_run_alone() {
     let mut pasts = pasts("abc", true);
     pasts.get_mut("c").unwrap().nodes = ["c".to_owned()].into();
-    assert!(matches!(judge("a", &pasts, false), Err(Obstacle::OtherPast { .. })));
+    assert_matches!(judge("a", &pasts, false), Err(Obstacle::OtherPast { .. }));
 }
 
 #[test]

@@ -40,9 +40,13 @@ fn snapshot_is_written_faster_if_the_log_grows_fast() {
     let chunks_after = |writes| {
         let mut node = leader(config(1));
         node.machine.set_limits(Limits { log: 8 << 20, ..Limits::default() });
-        (0..10).for_each(|id| drop(node.write(id, &format!("k{id}"), &value)));
+        for id in 0..10 {
+            node.write(id, &format!("k{id}"), &value);
+        }
         node.ask(10, Ask::Snapshot);
-        (0..writes).for_each(|id| drop(node.write(11 + id, "k0", &value)));
+        for id in 0..writes {
+            node.write(11 + id, "k0", &value);
+        }
         node.fire(Timer::Snapshot).persisted.iter().filter(|record| matches!(record, Record::SnapshotChunk(_))).count()
     };
     assert_eq!([0, 1, 4].map(chunks_after), [1, 4, 11]);
@@ -51,7 +55,9 @@ fn snapshot_is_written_faster_if_the_log_grows_fast() {
 #[test]
 fn snapshot_waits_for_a_slow_disk() {
     let mut node = leader(config(1));
-    (0..8).for_each(|id| drop(node.write(id, &format!("k{id}"), &"x".repeat(1 << 20))));
+    for id in 0..8 {
+        node.write(id, &format!("k{id}"), &"x".repeat(1 << 20));
+    }
     node.ask(10, Ask::Snapshot);
     let bytes = (0..20).flat_map(|_| node.step_with_busy_disk(Input::Elapsed(Timer::Snapshot)).persisted);
     assert_eq!(bytes.map(|record| record.bytes()).sum::<usize>() >> 20, 4);
@@ -62,7 +68,9 @@ fn snapshot_waits_for_a_slow_disk() {
 fn snapshot_on_a_slow_disk_yields_to_clients_but_stays_twice_as_fast() {
     let chunks_after = |written| {
         let mut node = leader(config(1));
-        (0..10).for_each(|id| drop(node.write(id, &format!("k{id}"), &"x".repeat(300_000))));
+        for id in 0..10 {
+            node.write(id, &format!("k{id}"), &"x".repeat(300_000));
+        }
         node.ask(10, Ask::Snapshot);
         node.write(11, "other", &"x".repeat(written));
         let records = (0..20).flat_map(|_| node.step_with_busy_disk(Input::Elapsed(Timer::Snapshot)).persisted);

@@ -1,6 +1,8 @@
 //! Test helpers that feed messages and requests to one replica.
 
 use bytes::Bytes;
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::time::Time;
 
 use super::super::{
     Answer, Append, Ask, Base, Body, Chunk, Command, Config, Entry, Epoch, Event, Message, Offset, Payload, Position,
@@ -10,8 +12,6 @@ use crate::kv::command::{EncodedRequest, Operation, SessionRequest};
 use crate::kv::state::State;
 use crate::protocol::Input;
 use crate::protocol::testing::{Bench, StepEffects};
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::time::Time;
 
 pub(super) fn n(number: usize) -> NodeId {
     NodeId::numbered(number)
@@ -26,7 +26,8 @@ pub(super) fn at(term: u64, offset: u64) -> Position {
 }
 
 pub(super) fn request(key: &str, value: &str) -> EncodedRequest {
-    let (key, value) = (key.to_owned().into(), value.to_owned().into());
+    let key = key.to_owned().into();
+    let value = value.to_owned().into();
     SessionRequest::once(Operation::Set { key, value, condition: None }).encode()
 }
 

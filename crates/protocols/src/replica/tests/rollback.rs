@@ -1,6 +1,9 @@
 //! Tests of how a node rolls back the entries that its leader does not have.
 
+use std::assert_matches;
+
 use bytes::Bytes;
+use netbelt_wire::time::Time;
 
 use super::node::{TestNode, answers, at, config, entries, epoch, events, leader, n, sent_to, state_chunks};
 use crate::kv::command::{EncodedRequest, Operation};
@@ -10,7 +13,6 @@ use crate::replica::{
     Answer, Ask, Base, Body, Chunk, Command, Entry, Event, Offset, Payload, Position, Record, Rejected, Replica,
     RoleName, StateHash, Timer,
 };
-use netbelt_wire::time::Time;
 
 fn rejected(effects: &StepEffects<Replica>) -> Vec<Rejected> {
     events(effects, |event| if let Event::Rejected(rejected) = event { Some(rejected.clone()) } else { None })
@@ -82,7 +84,7 @@ fn follower_requests_snapshot_if_it_cannot_roll_back() {
     assert_eq!(rejected(&effects).len(), 1);
     let effects = node.step(Input::Requested(Command::Saved { fork: at(1, 4) }));
     assert!(node.machine.differs(), "it wants a whole copy");
-    assert!(matches!(&sent_to(&effects, 3)[..], [Body::Histories { whole: true, .. }]), "{effects:?}");
+    assert_matches!(&sent_to(&effects, 3)[..], [Body::Histories { whole: true, .. }], "{effects:?}");
     node.append(3, at(1, 4), entries(2, 5..=5, "b"), 5);
     let mut node = TestNode::restarted(config(2), node.records);
     assert_eq!(node.machine.log().last(), at(1, 6), "its disk can still be read");
@@ -101,7 +103,9 @@ fn follower_saves_its_values_before_installing_snapshot() {
     let chunks = state_chunks("b", "5").into_iter().chain([Bytes::new()]);
     let mut effects = StepEffects::default();
     for (number, data) in (0..).zip(chunks) {
-        let (sent, later, done) = (node.now, Vec::new(), data.is_empty());
+        let sent = node.now;
+        let later = Vec::new();
+        let done = data.is_empty();
         let chunk = Chunk { epoch: epoch(2), sent, base: base.clone(), later, last: Offset(5), number, data, done };
         effects = node.receive(3, 2, Body::Chunk(chunk));
     }
@@ -128,8 +132,11 @@ fn follower_accepts_older_snapshot_if_it_cannot_roll_back() {
         // The node needs each snapshot chunk up to three times. The first time, it warns about the rollback. The second time, it saves the
         // writes that it will lose. The third time, it accepts the chunk.
         for _ in 0..3 {
-            let (sent, later, done) = (node.now, vec![(epoch(2), Offset(5))], data.is_empty());
-            let (base, data) = (base.clone(), data.clone());
+            let sent = node.now;
+            let later = vec![(epoch(2), Offset(5))];
+            let done = data.is_empty();
+            let base = base.clone();
+            let data = data.clone();
             let chunk = Chunk { epoch: epoch(2), sent, base, later, last: Offset(9), number, data, done };
             let effects = node.receive(3, 2, Body::Chunk(chunk));
             for rejected in rejected(&effects) {
@@ -168,7 +175,8 @@ fn leader_ignores_state_hash_from_another_term() {
         },
         _ => None,
     });
-    let (hash, at) = (hash.unwrap(), leader.machine.log().position(due).unwrap());
+    let hash = hash.unwrap();
+    let at = leader.machine.log().position(due).unwrap();
     let other = StateHash([7; 32]);
     leader.receive(2, 1, Body::Hashed { at: Position { epoch: epoch(9), ..at }, hash: other });
     leader.receive(2, 1, Body::Hashed { at, hash });

@@ -1,5 +1,6 @@
 //! One test for each rule of the replication protocol.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::node::{TestNode, answers, at, config, entries, leader, n, request, sent_to, state_chunks};
@@ -58,7 +59,7 @@ fn leader_rejects_write_after_losing_its_majority() {
     let mut node = leader(votes(1));
     node.advance_time(node.machine.config().timeout() * 2);
     let effects = node.ask(1, Ask::Write { request: request("a", "late"), term: None });
-    assert!(matches!(answers(&effects)[..], [Err(RequestError::NotLeader { .. })]), "{effects:?}");
+    assert_matches!(answers(&effects)[..], [Err(RequestError::NotLeader { .. })], "{effects:?}");
 }
 
 #[test]
@@ -67,7 +68,7 @@ fn read_reports_no_lag_after_follower_catches_up() {
     node.ask(1, Ask::Read { key: "a".into(), after: Some(Offset(2)) });
     let effects = node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     let lag = Some(Duration::ZERO);
-    assert!(matches!(&answers(&effects)[..], [Ok(Answer::Value { lag: known, .. })] if *known == lag), "{effects:?}");
+    assert_matches!(&answers(&effects)[..], [Ok(Answer::Value { lag: known, .. })] if *known == lag, "{effects:?}");
 }
 
 #[test]
@@ -96,7 +97,7 @@ fn stale_acknowledgements_do_not_extend_leadership() {
     }
     assert!(!node.machine.leads(node.now));
     let effects = node.ask(1, Ask::Write { request: request("a", "1"), term: None });
-    assert!(matches!(answers(&effects)[..], [Err(RequestError::NotLeader { .. })]), "{effects:?}");
+    assert_matches!(answers(&effects)[..], [Err(RequestError::NotLeader { .. })], "{effects:?}");
 }
 
 #[test]
@@ -151,7 +152,7 @@ fn synchronous_write_waits_until_slow_follower_is_excluded() {
     assert!(answers(&effects).is_empty(), "{effects:?}");
     assert_eq!(node.machine.in_sync(), &[n(1), n(2)].into(), "3 is late, and leaves");
     let effects = node.appended(2, 4);
-    assert!(matches!(answers(&effects)[..], [Ok(Answer::Written { acks: 2, .. })]), "{effects:?}");
+    assert_matches!(answers(&effects)[..], [Ok(Answer::Written { acks: 2, .. })], "{effects:?}");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The intervals of hashes and snapshots in a store that grows.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::node::{TestNode, at, config, entries, leader, sent_to};
@@ -11,7 +12,8 @@ fn starts(config: Config, scaling: Scaling, log: u64) -> [Vec<u64>; 2] {
     let mut node = leader(config);
     node.machine = node.machine.with_scaling(scaling);
     node.machine.set_limits(Limits { log, ..Limits::default() });
-    let (mut hashes, mut snapshots) = (Vec::new(), Vec::new());
+    let mut hashes = Vec::new();
+    let mut snapshots = Vec::new();
     for keys in 1..=400 {
         node.advance_time(Duration::from_millis(100));
         let records = node.write(keys, &format!("{keys:04}"), &"x".repeat(996)).persisted;
@@ -76,7 +78,7 @@ fn follower_frees_only_the_entries_that_the_other_follower_has() {
     let kept_from = |of_third: Option<Position>| {
         let mut node = with_default_backlog(2, true);
         let effects = node.append(1, Position::ORIGIN, entries(1, 1..=300, "k"), 300);
-        assert!(matches!(sent_to(&effects, 3)[..], [Body::Alive { last, .. }] if last == at(1, 300)), "{effects:?}");
+        assert_matches!(sent_to(&effects, 3)[..], [Body::Alive { last, .. }] if last == at(1, 300), "{effects:?}");
         if let Some(last) = of_third {
             node.receive(3, last.epoch.term.0, Body::Alive { last, leader: None });
         }

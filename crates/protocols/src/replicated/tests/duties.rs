@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use netbelt_wire::node_id::NodeId;
+
 use super::{answer, leader, write};
 use crate::kv::entry::Entry;
 use crate::kv::leases::{LeaseId, MAX_TICK, TICK_INTERVAL};
@@ -12,7 +14,6 @@ use crate::protocol::Input;
 use crate::protocol::testing::{Bench, StepEffects};
 use crate::raft::{self, Append, AppendOutcome, Ballot, Body, Payload, Position, Round, Term};
 use crate::replicated::{Answer, Application, Ask, Command, Message, RequestId, Timer};
-use netbelt_wire::node_id::NodeId;
 
 const TTL: Duration = Duration::from_secs(1);
 

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use netbelt_wire::node_id::NodeId;
+
 use super::{Forwarding, Message, leader, write};
 use crate::kv::request::Request;
 use crate::kv::txn::Lifetime;
@@ -10,7 +12,6 @@ use crate::protocol::testing::Bench;
 use crate::protocol::{Input, Observation};
 use crate::raft::{self, Ballot, Body, Payload, Term};
 use crate::replicated::{Administration, Application, Ask, Command, RequestId, Timer};
-use netbelt_wire::node_id::NodeId;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 

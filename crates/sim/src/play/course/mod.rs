@@ -3,12 +3,12 @@
 mod chapters;
 mod parts;
 
+use chapters::CHAPTERS;
+use parts::Chapter;
 use serde_json::{Value, json};
 
 use super::goal::Rules;
 use super::run::BEGINNING;
-use chapters::CHAPTERS;
-use parts::Chapter;
 
 pub(super) fn scenes() -> Vec<Value> {
     CHAPTERS.iter().flat_map(scenes_of).collect()

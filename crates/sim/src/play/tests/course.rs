@@ -24,10 +24,13 @@ fn logs_with(view: &Value, data: &str) -> usize {
 #[test]
 fn each_step_ends_as_its_text_claims() {
     for scene in scenes() {
-        let (name, view) = (&scene["name"], Page::of(&scene, END).view);
+        let name = &scene["name"];
+        let view = Page::of(&scene, END).view;
         assert_eq!(view["is_violated"], *name == "course-rules-3", "{name}: {}", view["error"]);
         assert!(!view["alerts"].to_string().contains("expects"), "{name}: {}", view["alerts"]);
-        if let Some(rows) = view["key"]["closest"].as_array().filter(|_| scene["task"].is_null()) {
+        if let Some(rows) = view["key"]["closest"].as_array()
+            && scene["task"].is_null()
+        {
             assert_eq!([&rows[0]["id"], &rows[0]["distance"]], [4, 8], "{name}");
             let copies = rows.iter().filter(|row| row["state"] == "holder").count();
             assert_eq!(copies, if view["client"][0].is_null() { 0 } else { 8 }, "{name}");

@@ -23,7 +23,8 @@ struct Page {
 
 impl Page {
     fn open(name: &str, script: &str, at: u64) -> Self {
-        let (protocol, view) = (name.split('-').next().unwrap().to_owned(), json!({ "script": script, "at": at }));
+        let protocol = name.split('-').next().unwrap().to_owned();
+        let view = json!({ "script": script, "at": at });
         let mut page = Self { player: Player::default(), protocol, scene: Value::Null, view, requests: 0 };
         page.view = page.ask(&json!("show"));
         page
@@ -63,7 +64,9 @@ impl Page {
     fn assert_hash_of(&self, script: &Value) {
         fn hash<S: Scripted>(text: &str) -> String {
             let mut script = Script::<S>::new(Keep::Hash);
-            text.lines().for_each(|line| script.run_line(1, line, &mut Vec::new()).expect(text));
+            for line in text.lines() {
+                script.run_line(1, line, &mut Vec::new()).expect(text);
+            }
             script.nodes().hash()
         }
         let hash = match &*self.protocol {
@@ -97,7 +100,8 @@ fn free(name: &str) -> Page {
 #[ignore = "slow"]
 fn lesson_can_be_saved_at_each_step_and_played_backwards() {
     for scene in scenes().iter().filter(|scene| scene["conclusion"].is_string()) {
-        let (mut page, mut earlier) = (at_beginning(scene), Vec::new());
+        let mut page = at_beginning(scene);
+        let mut earlier = Vec::new();
         while page.view["is_at_end"] == false {
             earlier.push(page.view.clone());
             page.act(&json!("forward"));
@@ -122,9 +126,11 @@ fn random_clicks_give_the_view_and_the_hash_of_a_fresh_replay() {
         }
     }
     for (scene, seed) in scenes().iter().zip(0..) {
-        let (mut page, mut rng) = (Page::of(scene, 5), ChaCha8Rng::seed_from_u64(seed));
+        let mut page = Page::of(scene, 5);
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
         for _ in 0..200 {
-            let (all, number) = (buttons(&page.view), rng.next_u64());
+            let all = buttons(&page.view);
+            let number = rng.next_u64();
             let action = match rng.next_u32() % 12 {
                 0 => json!("forward"),
                 1 | 2 => json!("back"),

@@ -15,14 +15,15 @@ fn nodes(view: &Value) -> &[Value] {
 fn each_step_of_a_lesson_has_an_event_and_the_shortest_timer_runs_out_first() {
     let mut timeouts = 0;
     for scene in scenes().iter().filter(|scene| scene["conclusion"].is_string()) {
-        let (name, mut page) = (&scene["name"], at_beginning(scene));
+        let name = &scene["name"];
+        let mut page = at_beginning(scene);
         while page.view["is_at_end"] == false {
             assert!(page.view["step"][0].is_string(), "{name} at {}", page.view["at"]);
             let before = page.view.clone();
             page.act(&json!("forward"));
             // If time passes between two steps, heartbeats can wind up the shortest timer.
-            if let Some(expired) =
-                page.view["expired"][0].as_u64().filter(|_| page.view["time_ms"] == before["time_ms"])
+            if let Some(expired) = page.view["expired"][0].as_u64()
+                && page.view["time_ms"] == before["time_ms"]
             {
                 let shortest = nodes(&before).iter().filter_map(|node| node["timer"].as_f64()).reduce(f64::min);
                 assert_eq!(

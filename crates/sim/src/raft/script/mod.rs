@@ -11,22 +11,21 @@
 
 use std::collections::BTreeSet;
 
+use netbelt_protocols::raft::{self, Change, Event, Index, Payload, Raft, Record, RoleName, Timer, invariants};
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::trace::facts::{Facts, Label, Look, facts};
 use serde_json::json;
 
 use crate::raft::checker::check_pairs;
 use crate::raft::observe::{EntryLabel, MESSAGE_TYPES, is_called};
 use crate::script::{Alarm, Answer, Field, Late, Nodes, Scripted, Words, settings, switch};
-use netbelt_protocols::raft::{self, Change, Event, Index, Payload, Raft, Record, RoleName, Timer, invariants};
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::trace::facts::{Facts, Label, Look, facts};
 
 mod node;
 mod play;
 mod writes;
 
-use node::{Application, Own, Setting, Settings, decode, encode, number};
-
 pub use node::RaftScript;
+use node::{Application, Own, Setting, Settings, decode, encode, number};
 
 impl Scripted for RaftScript {
     type Machine = Raft;
@@ -173,8 +172,11 @@ impl Scripted for RaftScript {
     /// back disk writes.
     fn state(nodes: &Nodes<Self>, node: usize) -> Facts {
         let mut state = nodes.describe(node, |raft, application| {
-            let (log, hard, all) = (raft.log(), raft.hard_state(), raft.configuration().members());
-            let (first, last) = (log.first_index(), log.last().index);
+            let log = raft.log();
+            let hard = raft.hard_state();
+            let all = raft.configuration().members();
+            let first = log.first_index();
+            let last = log.last().index;
             let entries: Vec<_> = log.between(first.prev(), last).iter().map(EntryLabel::new).collect();
             let members: BTreeSet<_> = all.keys().copied().map(number).collect();
             let learners: BTreeSet<_> = all.iter().filter(|(_, one)| !one.voter).map(|(id, _)| number(*id)).collect();
@@ -264,7 +266,8 @@ impl Scripted for RaftScript {
     /// Returns the changes of the node's log since the last call, or `None` if the log is unchanged.
     fn look(&mut self, node: usize, raft: &Raft) -> Option<Look> {
         let log = raft.log();
-        let (first, last) = (log.first_index(), log.last().index);
+        let first = log.first_index();
+        let last = log.last().index;
         // If two logs have the same term at an index, they are identical up to that index (Raft §5.3, Log Matching).
         let (had_first, had) = self.shown_logs.entry(node).or_insert((1, Vec::new()));
         let same = |index: &u64| {
@@ -278,7 +281,8 @@ impl Scripted for RaftScript {
         }
         let entries: Vec<_> = log.between(Index(keep), last).iter().map(EntryLabel::new).collect();
         let all = log.between(first.prev(), last);
-        (*had_first, *had) = (first.0, all.iter().map(|entry| entry.position.term.0).collect());
+        *had_first = first.0;
+        *had = all.iter().map(|entry| entry.position.term.0).collect();
         Some(Look::new("log", facts([("first", json!(first.0)), ("keep", json!(keep)), ("entries", json!(entries))])))
     }
 

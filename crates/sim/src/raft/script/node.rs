@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use netbelt_protocols::raft::{self, Config, Index, Raft, Recovered, Recovery, Ticket};
+use netbelt_wire::node_id::NodeId;
+use netbelt_wire::trace::facts::object;
 use serde_json::json;
 
 use super::writes::Writes;
 use crate::raft::checker::Checker;
 use crate::script::{Late, Node};
-use netbelt_protocols::raft::{self, Config, Index, Raft, Recovered, Recovery, Ticket};
-use netbelt_wire::node_id::NodeId;
-use netbelt_wire::trace::facts::object;
 
 pub enum Own {
     /// Proposes a command on a node.
@@ -103,7 +103,8 @@ pub struct Application {
 pub(super) fn recover(state: &Node<RaftScript>, node: usize, initial_nodes: usize) -> (Raft, Application) {
     let config = config(state, node, initial_nodes);
     let mut recovery = Recovery::new(config.initial.clone());
-    let (mut parts, mut data) = (Vec::new(), Vec::new());
+    let mut parts = Vec::new();
+    let mut data = Vec::new();
     for record in state.disk.iter().cloned() {
         match recovery.push(record) {
             Recovered::Nothing => {}
@@ -113,7 +114,8 @@ pub(super) fn recover(state: &Node<RaftScript>, node: usize, initial_nodes: usiz
         }
     }
     let raft = Raft::recovered(config, recovery).expect("a disk has what became durable, from the beginning");
-    let (commit, applied) = (raft.commit_index(), raft.last_applied());
+    let commit = raft.commit_index();
+    let applied = raft.last_applied();
     let writes = Writes::since(raft.hard_state().current_term);
     (raft, Application { commit, applied, data, writes, ..Application::default() })
 }

@@ -1,16 +1,16 @@
 //! Executes the script commands that are specific to Raft.
 
 use bytes::Bytes;
-use serde_json::json;
-
-use super::node::{RaftScript, Setting, encode, number};
-use super::writes::{Action, Leadership};
-use crate::script::{Answer, Late, Link, Nodes, Refusal, Scripted};
 use netbelt_protocols::protocol::Input;
 use netbelt_protocols::raft::progress::Flow;
 use netbelt_protocols::raft::{self, Change, Position, RoleName, Ticket};
 use netbelt_wire::node_id::NodeId;
 use netbelt_wire::trace::facts::{facts, object};
+use serde_json::json;
+
+use super::node::{RaftScript, Setting, encode, number};
+use super::writes::{Action, Leadership};
+use crate::script::{Answer, Late, Link, Nodes, Refusal, Scripted};
 
 /// Proposes `text` on a leader. Returns the log position of the new entry without waiting for the leader's disk.
 pub(super) fn propose(nodes: &mut Nodes<RaftScript>, node: usize, text: &str) -> Result<Answer, String> {
@@ -25,7 +25,8 @@ pub(super) fn propose(nodes: &mut Nodes<RaftScript>, node: usize, text: &str) ->
 
 pub(super) fn write(nodes: &mut Nodes<RaftScript>, node: usize, text: &str) -> Result<Answer, String> {
     nodes.own.latest_ticket += 1;
-    let (ticket, now) = (Ticket(nodes.own.latest_ticket), nodes.node(node).now);
+    let ticket = Ticket(nodes.own.latest_ticket);
+    let now = nodes.node(node).now;
     let Some(up) = nodes.up_mut(node) else { return Ok(Answer::is_down(node)) };
     up.application.writes.accept(now, ticket, text);
     serve_writes(nodes, node).map(|()| Answer::Asked)
@@ -71,7 +72,9 @@ pub(super) fn add(nodes: &mut Nodes<RaftScript>, node: usize, settings: &[Settin
     let answer = change(nodes, Change::Add { node: NodeId::numbered(node), addr: String::new() })?;
     if matches!(answer, Answer::Told(_)) && !nodes.has(node) {
         let mut all = nodes.settings;
-        settings.iter().for_each(|setting| RaftScript::set(&mut all, setting));
+        for setting in settings {
+            RaftScript::set(&mut all, setting);
+        }
         nodes.insert(node, all)?;
     }
     Ok(answer)

@@ -3,13 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::json;
-
-use crate::observe::label_in_term;
 use netbelt_protocols::raft::{Event, Position, Term, Ticket};
 use netbelt_wire::defaults::REQUEST_TIMEOUT;
 use netbelt_wire::time::Time;
 use netbelt_wire::trace::facts::Label;
+use serde_json::json;
+
+use crate::observe::label_in_term;
 
 #[derive(Clone, Default)]
 pub(super) struct Writes {
@@ -142,7 +142,10 @@ impl Write {
     }
 
     fn submit(&mut self, ticket: Ticket, Leadership { node, leader, term }: Leadership) -> Option<Action> {
-        let leader = leader.filter(|_| matches!(self.stage, Stage::Waiting(after) if after < term))?;
+        if !matches!(self.stage, Stage::Waiting(after) if after < term) {
+            return None;
+        }
+        let leader = leader?;
         if leader == node {
             self.stage = Stage::InRaft(term);
             return Some(Action::Propose(ticket, self.text.clone()));

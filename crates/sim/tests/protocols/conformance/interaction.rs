@@ -147,7 +147,8 @@ impl TestNode {
 
     /// Formats the log like etcd's `raft-log` command.
     fn log(&self) -> Vec<String> {
-        let (first, last) = (self.raft.log().first_index().0, self.raft.log().last().index.0);
+        let first = self.raft.log().first_index().0;
+        let last = self.raft.log().last().index.0;
         if last < first {
             return vec![format!("log is empty: first index={first}, last index={last}")];
         }
@@ -220,7 +221,11 @@ impl Cluster {
                 let command = Bytes::from(case.words[1].clone());
                 self.node(one()).step(Input::Requested(Command::Propose { ticket: Ticket(0), command }));
             }
-            "process-ready" => numbers(&case.words).into_iter().for_each(|number| self.process_ready(number)),
+            "process-ready" => {
+                for number in numbers(&case.words) {
+                    self.process_ready(number);
+                }
+            }
             "deliver-msgs" => self.deliver(case),
             "stabilize" if case.words.is_empty() => self.stabilize(&(1..=self.nodes.len()).collect::<Vec<_>>()),
             "stabilize" => self.stabilize(&numbers(&case.words)),

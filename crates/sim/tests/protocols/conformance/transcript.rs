@@ -55,7 +55,8 @@ pub(crate) fn read(path: &Path) -> Vec<Case> {
 /// Splits a line into positional arguments and options. Spaces inside parentheses or quotes do not separate arguments.
 fn arguments(line: &str) -> (Vec<String>, Vec<(String, String)>) {
     let mut parts = vec![String::new()];
-    let (mut depth, mut quoted) = (0, false);
+    let mut depth = 0;
+    let mut quoted = false;
     for c in line.chars() {
         match c {
             '(' => depth += 1,

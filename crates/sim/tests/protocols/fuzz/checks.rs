@@ -70,7 +70,9 @@ pub(crate) fn krpc(bytes: &[u8]) {
 /// times as many bytes as it has received from that address.
 pub(crate) fn dht_node(bytes: &[u8]) {
     let mut node = Host::new(Kademlia::new(Config::new(1)), 1);
-    let (mut now, mut bytes_in, mut bytes_out) = (Time::ZERO, BTreeMap::new(), BTreeMap::new());
+    let mut now = Time::ZERO;
+    let mut bytes_in = BTreeMap::new();
+    let mut bytes_out = BTreeMap::new();
     node.step(now, Input::Started);
     let mut rest = bytes;
     while let Some(([sender, wait, length], datagram)) = rest.split_first_chunk::<3>() {

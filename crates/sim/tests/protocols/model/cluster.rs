@@ -360,7 +360,9 @@ impl Debug for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for node in &self.nodes {
             let raft = &node.raft;
-            let (id, role, term) = (raft.config().id, raft.role().as_str(), raft.hard_state().current_term);
+            let id = raft.config().id;
+            let role = raft.role().as_str();
+            let term = raft.hard_state().current_term;
             writeln!(f, "{id} {role} {term:?} commit {:?} {:?}", raft.commit_index(), raft.log())?;
         }
         for envelope in &self.network {

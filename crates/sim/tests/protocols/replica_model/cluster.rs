@@ -64,11 +64,14 @@ pub(super) fn numbered(numbers: impl IntoIterator<Item = usize>) -> Nodes {
 impl Cluster {
     /// Founds a cluster, which has a leader and one write.
     pub(super) fn new(size: usize, rule: Rule) -> Self {
-        let (listed, now) = (numbered(1..=size), Time::ZERO);
+        let listed = numbered(1..=size);
+        let now = Time::ZERO;
         let nodes = listed.iter().map(|id| (*id, Node::empty(config(*id, &listed, rule), now))).collect();
         let (acknowledged, leaders) = Default::default();
         let mut cluster = Self { nodes, listed, rule, now, acknowledged, writes: 0, leaders, violation: None };
-        cluster.listed.clone().into_iter().for_each(|id| cluster.start(id));
+        for id in cluster.listed.clone() {
+            cluster.start(id);
+        }
         assert!(cluster.recovers());
         cluster
     }
@@ -106,7 +109,8 @@ impl Cluster {
         match step {
             Step::Round { cause, reach, hops } => self.round(*cause, reach, *hops),
             Step::Restart(id) => {
-                let (config, now) = (config(*id, &self.listed, self.rule), self.now);
+                let config = config(*id, &self.listed, self.rule);
+                let now = self.now;
                 self.node(*id).reload(config, now);
                 self.start(*id);
             }
@@ -126,7 +130,8 @@ impl Cluster {
         for candidate in all.iter().cycle().take(3 * all.len()) {
             self.now = self.now + Duration::from_secs(1); // lost entries are sent again only after a while
             self.round(Cause::Heartbeats, &all, ALL_HOPS);
-            let (leader, before) = (self.leaders().next(), self.acknowledged.len());
+            let leader = self.leaders().next();
+            let before = self.acknowledged.len();
             self.round(leader.map_or(Cause::Election(*candidate), Cause::Write), &all, ALL_HOPS);
             let Some((_, entry)) = self.acknowledged.get(before) else { continue };
             if all.iter().all(|id| self.machine(*id).log().had(*entry) && !self.machine(*id).is_rejoining()) {
@@ -145,7 +150,8 @@ impl Cluster {
     }
 
     fn start(&mut self, id: NodeId) {
-        let (now, mut outputs) = (self.now, Outputs::default());
+        let now = self.now;
+        let mut outputs = Outputs::default();
         self.node(id).step(now, Input::Started, &mut outputs);
         self.check(outputs.events);
     }
@@ -175,7 +181,8 @@ impl Cluster {
             }
         }
         let directories: BTreeMap<_, _> = listed.iter().map(|id| (*id, next.nodes[id].created)).collect();
-        (next.listed, next.rule) = (listed.clone(), Rule::Vote);
+        next.listed = listed.clone();
+        next.rule = Rule::Vote;
         for id in listed {
             if pasts.contains_key(id.as_str()) {
                 next.node(*id).accepted.clone_from(&directories);
@@ -213,7 +220,8 @@ impl Cluster {
             Cause::Election(candidate) => {
                 // A refused connection ends the loyalty of a follower, although its leader may live.
                 for id in reach {
-                    let (now, machine) = (self.now, &mut self.node(*id).machine);
+                    let now = self.now;
+                    let machine = &mut self.node(*id).machine;
                     if let Some(leader) = machine.leader() {
                         machine.observe(now, Observation::Refused(leader), &mut Effects::new());
                     }

@@ -56,7 +56,8 @@ fn subsets(nodes: &Nodes) -> impl Iterator<Item = Nodes> {
 
 /// Returns the steps of the kind `letter`. A change can list any of the first `most` nodes.
 fn steps(cluster: &Cluster, letter: char, most: usize) -> Vec<Step> {
-    let (all, leaders) = (cluster.listed.iter().copied(), cluster.leaders());
+    let all = cluster.listed.iter().copied();
+    let leaders = cluster.leaders();
     let (causes, hops): (Vec<_>, &[u8]) = match letter {
         'h' => (vec![Cause::Heartbeats], &[2, ALL_HOPS]),
         'e' => (all.map(Cause::Election).collect(), &[4, ALL_HOPS]), // the votes arrive with the fourth hop
@@ -140,7 +141,8 @@ fn walk(seed: u64) -> [usize; 3] {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut below = |limit: usize| rng.next_u64() as usize % limit;
     let mut cluster = Cluster::new(1 + below(7), if below(4) == 0 { Rule::Lowest } else { Rule::Vote });
-    let (mut taken, mut has_wiped) = (Vec::new(), false);
+    let mut taken = Vec::new();
+    let mut has_wiped = false;
     while taken.len() < 60 && cluster.violation.is_none() {
         let letter = b"hhhhhhheeeewwwwwwrrrsspc"[below(24)].into();
         let mut choices = steps(&cluster, letter, 7);
@@ -149,7 +151,7 @@ fn walk(seed: u64) -> [usize; 3] {
             choices.retain(|step| !matches!(step, Step::Round { reach: it, .. } | Step::Change(it) if !is_wide(it)));
         }
         if let Some(step) = choices.get(below(choices.len().max(1))).filter(|step| cluster.take(step)) {
-            has_wiped = matches!(step, Step::Wipe(_)) || has_wiped && !matches!(step, Step::Change(_));
+            has_wiped = matches!(step, Step::Wipe(_)) || (has_wiped && !matches!(step, Step::Change(_)));
             taken.push(step.clone());
         }
     }

@@ -49,7 +49,9 @@ impl Node {
     }
 
     pub(super) fn step(&mut self, now: Time, input: Input<Replica>, outputs: &mut Outputs) {
-        let (id, mut effects, mut inputs) = (self.machine.config().id, Effects::new(), vec![input]);
+        let id = self.machine.config().id;
+        let mut effects = Effects::new();
+        let mut inputs = vec![input];
         while let Some(input) = inputs.pop() {
             self.machine.step(now, input, &mut effects);
             for effect in effects.drain() {

@@ -105,8 +105,8 @@ fn lookups_succeed_despite_malicious_nodes() {
 #[test]
 #[ignore = "slow"]
 fn lookup_finds_most_copies_of_item_despite_churn() {
-    let sessions = Sessions { mean: Duration::from_secs(1800), shape: 0.5 };
-    let figures = measure(Setup { nodes: 200, churn: Some((sessions, Duration::from_secs(1800))), ..healthy() });
+    let sessions = Sessions { mean: Duration::from_mins(30), shape: 0.5 };
+    let figures = measure(Setup { nodes: 200, churn: Some((sessions, Duration::from_mins(30))), ..healthy() });
     assert!(mean(&figures.overlap) > 6.4, "{figures:?}");
 }
 

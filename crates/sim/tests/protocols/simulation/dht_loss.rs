@@ -1,5 +1,6 @@
 //! Puts and gets succeed despite packet loss in networks of one to three nodes, where no other node makes up for a lost query.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -54,7 +55,7 @@ fn put_and_get(seed: u64, nodes: u32, loss_percent: u64) {
             let copies = places.len();
             let store = |id| Command::Store { id, what: Store::Item { item, cas: None }, places, timeout: TIMEOUT };
             let result = request(&mut swarm, writer, store);
-            assert!(matches!(&result, Event::Stored { stored, .. } if stored.copies == copies), "{case}: {result:?}");
+            assert_matches!(&result, Event::Stored { stored, .. } if stored.copies == copies, "{case}: {result:?}");
         }
         let reader = client(&mut swarm, 2 * round + 1);
         for item in items {
@@ -75,6 +76,8 @@ fn small_networks_store_and_find_despite_loss() {
 #[ignore = "slow"]
 fn small_networks_survive_loss_with_many_seeds() {
     for seed in 0..super::seeds() {
-        (1..=3).for_each(|nodes| put_and_get(seed, nodes, 2));
+        for nodes in 1..=3 {
+            put_and_get(seed, nodes, 2);
+        }
     }
 }

@@ -27,7 +27,9 @@ impl Dht {
     fn start(seed: u64, nodes: u32) -> Self {
         let mut swarm = Swarm::new(seed, RoundTrips { median: Duration::from_millis(20), spread: 0.3 });
         let mut dht = Self { nodes: vec![swarm.join(Vec::new())], swarm, items: Vec::new(), alone: BTreeSet::new() };
-        (1..nodes).for_each(|_| dht.add_node());
+        for _ in 1..nodes {
+            dht.add_node();
+        }
         dht.run(LIMIT);
         dht
     }

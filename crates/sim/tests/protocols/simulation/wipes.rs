@@ -15,7 +15,9 @@ fn chosen_seeds_of_disk_loss_simulation_are_safe() {
 #[ignore = "slow"]
 fn every_seed_of_disk_loss_simulation_is_safe() {
     let seeds = seeds();
-    let (mut acknowledged, mut lost, mut served) = (0, 0, 0);
+    let mut acknowledged = 0;
+    let mut lost = 0;
+    let mut served = 0;
     for seed in 0..seeds {
         let report = run(seed).unwrap_or_else(|why| panic!("{why} (wipes, seed {seed})"));
         acknowledged += report.acknowledged;

@@ -234,7 +234,9 @@ impl Records {
         // After a failure, either copy may have a part of the line.
         self.gaps = [Gap::Tail; 2];
         if self.lines.is_empty() {
-            copies::paths(FILE).iter().try_for_each(|path| copies::replace(disk, path, &sealed))?;
+            for path in &copies::paths(FILE) {
+                copies::replace(disk, path, &sealed)?;
+            }
         } else {
             self.extend_copies(disk, &sealed)?;
         }

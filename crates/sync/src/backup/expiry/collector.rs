@@ -6,6 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use netbelt_wire::mutant;
+
 use super::departures::{Departures, Step};
 use super::items::{self, Items, chunk_key, file_key};
 use super::plan::Claim;
@@ -14,7 +16,6 @@ use crate::backup::old_items::Key;
 use crate::folder::store::MANIFESTS;
 use crate::folder::{FileSystem, WHOLE, content_of};
 use crate::merge::{ChunkId, ContentId, ListingId, RelPath};
-use netbelt_wire::mutant;
 
 #[derive(Default)]
 pub(super) struct Marks {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
-use netbelt_wire::hex;
+use netbelt_wire::{hex, mutant};
 
 use super::collector::Collector;
 use super::departures::Departures;
@@ -23,7 +23,6 @@ use crate::backup::old_items::{self, OldItems};
 use crate::engine::{Keep, MaxSize};
 use crate::folder::{BackupDisk, FileSystem, Kind, is_absent, is_full, reserve, store};
 use crate::merge::{ContentId, RelPath};
-use netbelt_wire::mutant;
 
 /// A full disk frees this much more than is missing.
 const MARGIN: u64 = 1 << 20;

@@ -1,9 +1,10 @@
 //! Finds the contents and chunks that are not at their likely places. Each table is built at its first use.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, OnceLock};
+
+use netbelt_os::lock::Mutex;
 
 use crate::backup::catalog::{Body, Entry, Head, Packs, Trees};
 use crate::folder::store::{CHUNKS, FILES, content_in, directories, item_path};

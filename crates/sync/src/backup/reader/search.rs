@@ -1,9 +1,10 @@
 //! Reads one content, from any of the places that can have it or its chunks.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
+
+use netbelt_os::lock::Mutex;
 
 use super::index::{Index, Locator, arriving_path, stored_manifest, stored_path};
 use crate::backup::catalog::{Packs, Root, Trees};

@@ -1,6 +1,5 @@
 //! Decides which names a walk admits, and keeps a record of the others.
 
-use netbelt_os::lock::{Mutex, RwLock};
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
@@ -8,6 +7,7 @@ use std::path::Path;
 use std::sync::RwLockReadGuard;
 
 use netbelt_os::folder::Status;
+use netbelt_os::lock::{Mutex, RwLock};
 
 use crate::backup::{Omissions, OmittedCopies};
 use crate::folder::{BackupDisk, IgnoreRules, Level, Reason, is_absent};

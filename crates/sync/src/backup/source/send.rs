@@ -1,11 +1,11 @@
 //! Sends the changes of one plan on all lanes, except for the deletions.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
+use netbelt_os::lock::Mutex;
 use rustix::fs::FileType;
 
 use super::blocks::{Block, Blocks};

@@ -2,10 +2,11 @@
 //!
 //! Each directory in `.sync/new` is also one of the next tree, so that a new directory can be renamed into place whole.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::MutexGuard;
+
+use netbelt_os::lock::Mutex;
 
 use super::changes::Changes;
 use super::dirty::Dirty;

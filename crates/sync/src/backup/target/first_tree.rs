@@ -1,10 +1,10 @@
 //! The first tree of a backup: the files of a plain copy that is adopted or converted, or none.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 
 use netbelt_os::folder::Status;
+use netbelt_os::lock::Mutex;
 use rustix::fs::FileType;
 
 use super::books::Books;

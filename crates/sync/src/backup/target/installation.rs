@@ -8,6 +8,8 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use netbelt_wire::mutant;
+
 use super::books::{Books, Notes};
 use super::changes::Changes;
 use super::dirty::Dirty;
@@ -19,7 +21,6 @@ use crate::backup::catalog::encoding::invalid;
 use crate::backup::catalog::{Body, Entry, Next, Packs, Root, Trees};
 use crate::folder::{BackupDisk, is_full};
 use crate::merge::RelPath;
-use netbelt_wire::mutant;
 
 /// Makes the `changes` part of the head. `dirty` has what the batch has written.
 pub(super) fn install<D: BackupDisk>(

@@ -3,6 +3,7 @@
 use std::io;
 
 use netbelt_os::folder::Status;
+use netbelt_wire::mutant;
 use rustix::fs::FileType;
 use serde_json::json;
 
@@ -13,7 +14,6 @@ use super::manifests;
 use crate::backup::catalog::{Body, Entry};
 use crate::folder::{BackupDisk, Manifest, Store, WHOLE, hash, store};
 use crate::merge::{ContentId, RelPath};
-use netbelt_wire::mutant;
 
 /// In `.sync`. It lists the versions that no run has, for `restore --reverted`.
 const REVERTED: &str = "reverted.jsonl";

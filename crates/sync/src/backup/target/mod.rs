@@ -33,7 +33,6 @@ mod tests;
 mod transition;
 mod upload;
 
-use netbelt_os::lock::Mutex;
 use std::io;
 
 pub(crate) use batch::NAME_CLASH;
@@ -41,6 +40,7 @@ use books::Books;
 pub(crate) use first_tree::{FirstTree, Known};
 use lane::TargetLane;
 use layout::{PARTIAL, clock_of, with_reserve};
+use netbelt_os::lock::Mutex;
 pub(crate) use recovery::recover;
 pub(crate) use rules::own_rules;
 use shared::Shared;

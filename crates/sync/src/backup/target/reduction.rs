@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use netbelt_wire::mutant;
+
 use super::dirty::Dirty;
 use super::layout::{NEW, child, look};
 use crate::folder::store::{CHUNKS, FILES, MANIFESTS, item_path};
 use crate::folder::{BackupDisk, Store, content_of};
 use crate::merge::{ContentId, RelPath};
-use netbelt_wire::mutant;
 
 /// A whole file of the store, and the content that has taken its path in the head.
 pub(super) struct Replacement {

@@ -1,9 +1,10 @@
 //! The state that the lanes of a run share. They fill a batch under the read lock, and one of them ends it under the write lock.
 
-use netbelt_os::lock::{Mutex, RwLock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{RwLockReadGuard, RwLockWriteGuard};
+
+use netbelt_os::lock::{Mutex, RwLock};
 
 use super::batch::{Batch, Pending};
 use super::books::{Books, Notes};

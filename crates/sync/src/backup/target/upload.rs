@@ -1,9 +1,10 @@
 //! One arriving file. It enters the batch only when it is complete, so a batch can end while it arrives.
 
-use netbelt_os::lock::Mutex;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::io;
+
+use netbelt_os::lock::Mutex;
 
 use super::batch::explained;
 use super::layout::{is_unsupported, mode_of};

@@ -63,7 +63,7 @@ pub(in crate::engine) struct Agreement {
 impl Agreement {
     /// Returns the digest of the peer, unless it is withdrawn or a question is open.
     pub(in crate::engine) fn digest(&self) -> Option<EventId> {
-        self.theirs.filter(|_| !self.awaits_answer())
+        if self.awaits_answer() { None } else { self.theirs }
     }
 
     pub(in crate::engine) const fn awaits_answer(&self) -> bool {
@@ -97,7 +97,8 @@ impl Agreement {
         match mark {
             Mark::Digest(digest) => self.theirs = Some(digest),
             Mark::Busy => {
-                (self.theirs, self.answers_questions) = (None, true);
+                self.theirs = None;
+                self.answers_questions = true;
                 return self.unsent.take().and_then(|scan| self.ask(scan));
             }
             Mark::Question(_, number) => self.owed = Some(number),

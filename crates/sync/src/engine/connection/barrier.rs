@@ -15,9 +15,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use netbelt_wire::time::Time;
+
 use crate::engine::index::Stamp;
 use crate::merge::{ContentId, RelPath, WallTime};
-use netbelt_wire::time::Time;
 
 /// The time of a call. The engine's clock is stale between two steps, so the next step sets it.
 #[derive(Clone, Copy)]
@@ -85,7 +86,9 @@ impl Barriers {
     /// Makes the rounds include the changes that the next scan finds.
     pub(in crate::engine) fn read_again(&mut self) {
         self.own = None;
-        self.theirs.iter_mut().for_each(|round| round.stage = Stage::Reading(EarlierChanges::default()));
+        if let Some(round) = &mut self.theirs {
+            round.stage = Stage::Reading(EarlierChanges::default());
+        }
     }
 
     pub(in crate::engine) fn on_reached(&mut self, number: u64, is_complete: bool) {

@@ -1,10 +1,10 @@
 //! The messages between peers, and their wire format.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use netbelt_wire::{Wire, WireError, take_sized};
 
 use crate::folder::{Difference, MAX_CHUNK};
 use crate::merge::{ChunkId, ContentId, EventId, Known, MAX_BATCH};
-use netbelt_wire::{Wire, WireError, take_sized};
 
 /// Maximum size of a message in bytes.
 pub const MAX_MESSAGE: usize = MAX_BATCH + 64;
@@ -156,7 +156,8 @@ impl Wire for Message {
             5 => return Ok(Self::Content(from)),
             6 => Self::GetManifest { content: ContentId(id(&mut from)?), like: like(&mut from)? },
             7 => {
-                let (content, like) = (ContentId(id(&mut from)?), like(&mut from)?);
+                let content = ContentId(id(&mut from)?);
+                let like = like(&mut from)?;
                 return Ok(Self::Manifest { content, like, difference: Difference::decode(from)? });
             }
             8 => Self::GetChunk {
@@ -204,7 +205,8 @@ mod tests {
     fn large_event_batch_is_compressed_losslessly() {
         let long = Bytes::from(b"{\"author\":\"5b0e\",\"path\":\"notes\"}\n".repeat(1000));
         for (text, most) in [(long.clone(), 1000), (long.slice(..100), 101)] {
-            let (message, mut out) = (Message::Batch { text, contents_follow: true }, BytesMut::new());
+            let message = Message::Batch { text, contents_follow: true };
+            let mut out = BytesMut::new();
             message.encode(&mut out);
             assert!(out.len() <= most, "{} bytes", out.len());
             assert_eq!(Message::decode(out.clone().freeze()), Ok(message));

@@ -3,6 +3,7 @@
 //! The offer and the marks travel as `Message::Settled`. Only this codec knows that.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use netbelt_wire::{Wire, WireError, put_sized, take_sized};
 
 use super::access::Access;
 use super::agreement::{Mark, Scan};
@@ -10,7 +11,6 @@ use super::message::Message;
 use super::patch::signature_len;
 use crate::folder::MAX_CHUNK;
 use crate::merge::{ChunkId, ContentId, EventId};
-use netbelt_wire::{Wire, WireError, put_sized, take_sized};
 
 const OFFER: EventId = EventId(*b"netbelt sync-peer: patches, zstd");
 const GET_PATCH: u8 = 14;
@@ -71,7 +71,9 @@ impl Packet {
         let (Self::Plain(Message::Content(bytes) | Message::Chunk(bytes)) | Self::Patch(bytes)) = self else {
             return false;
         };
-        let (mut counts, mut samples, mut equal_pairs) = ([0_u16; 256], 0, 0);
+        let mut counts = [0_u16; 256];
+        let mut samples = 0;
+        let mut equal_pairs = 0;
         for byte in bytes.iter().step_by((bytes.len() / SAMPLES) | 1) {
             equal_pairs += usize::from(counts[usize::from(*byte)]);
             counts[usize::from(*byte)] += 1;
@@ -221,6 +223,8 @@ impl Wire for Bundle {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::folder::testing::random;
 
@@ -280,7 +284,7 @@ mod tests {
 
     #[test]
     fn offer_is_a_message_that_earlier_releases_accept() {
-        assert!(matches!(Message::decode(encoded(&Packet::Offer)), Ok(Message::Settled(_))));
+        assert_matches!(Message::decode(encoded(&Packet::Offer)), Ok(Message::Settled(_)));
         assert_eq!(Packet::decode(encoded(&Packet::Offer)), Ok(Packet::Offer));
     }
 }

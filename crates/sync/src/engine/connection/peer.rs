@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_wire::time::Time;
 
 use super::agreement::{Agreement, Mark};
 use super::barrier::Barriers;
@@ -14,7 +15,6 @@ use super::packet::Packet;
 use super::patch::{Guesses, signature};
 use super::window::Window;
 use crate::merge::{ChunkId, ContentId, EventId};
-use netbelt_wire::time::Time;
 
 /// Maximum number of separate event sequences that are recorded as rejected for one peer. The events of an honest device form a single
 /// sequence. Such a device starts another sequence only when its directory is copied or restored.
@@ -129,7 +129,8 @@ impl Peer {
         self.start_timeout(now);
         let len = range.end - range.start;
         if !self.chunks_in_flight.iter().any(|other| (other.0, other.1, other.2) == (content, chunk, len)) {
-            let (offset, len) = (range.start, len as u32);
+            let offset = range.start;
+            let len = len as u32;
             self.priority_queue.push_back(match &guesses {
                 Some(guesses) => Packet::GetPatch { content, offset, chunk, len, signature: signature(guesses) },
                 None => Packet::Plain(Message::GetChunk { content, offset, chunk, len }),

@@ -9,12 +9,11 @@ pub(super) mod withholding;
 
 use std::io;
 
-use super::Engine;
 use super::index::{IndexEntry, Stamp};
 use super::leftovers::may_be_lost;
-use super::reftable;
 use super::rules::Editor;
 use super::shared::Shared;
+use super::{Engine, reftable};
 use crate::folder::{FileSystem, IgnoreRules, is_in_repository};
 use crate::merge::{Change, DeviceId, Entry, EventId, OnDisk, PRIVATE, Recall, RelPath};
 
@@ -28,7 +27,7 @@ impl<F: FileSystem> Shared<F> {
     pub(super) fn is_excluded(&mut self, path: &RelPath, is_directory: bool) -> bool {
         self.rules.skips(path, is_directory)
             || self.rules.is_paused(path)
-            || is_directory && self.is_lost_and_found(path)
+            || (is_directory && self.is_lost_and_found(path))
     }
 
     /// Returns true for a new path that the only peer ignores, and that is in the way of no change.
@@ -47,12 +46,15 @@ impl<F: FileSystem> Shared<F> {
         let mut last = None;
         for parent in self.todo.unpublished().keys().filter_map(RelPath::parent) {
             if last.as_ref() != Some(&parent) {
-                parent.ancestors().chain([parent.clone()]).for_each(|level| self.rules.touch_level(level));
+                for level in parent.ancestors().chain([parent.clone()]) {
+                    self.rules.touch_level(level);
+                }
                 last = Some(parent);
             }
         }
         self.refresh_rules();
-        let (rules, index) = (&mut self.rules, &self.index);
+        let rules = &mut self.rules;
+        let index = &self.index;
         self.todo.retain_changes(|path, change| match &change.entry {
             Some(entry) => !rules.skips(path, entry.is_directory()) && !rules.is_paused(path),
             None => !rules.skips(path, index.get(path).is_some_and(|known| known.on_disk.entry.is_directory())),
@@ -98,7 +100,9 @@ impl<F: FileSystem> Shared<F> {
             may_be_lost(self, path, known) && !is_intact
         };
         let doubtful: Vec<_> = self.index.all_dormant().filter(is_doubtful).map(|(path, _)| path.clone()).collect();
-        doubtful.iter().for_each(|path| drop(self.index.remove(path)));
+        for path in &doubtful {
+            self.index.remove(path);
+        }
     }
 
     /// Creates dormant entries for the ignored files that this directory once had. Earlier releases kept no such entries.
@@ -122,8 +126,9 @@ impl<F: FileSystem> Shared<F> {
             let is_own = |id: &EventId| {
                 self.journal.history().get(id).is_some_and(|event| event.author == self.journal.author())
             };
-            if stat.is_some() || base.iter().all(is_own) && matches!(self.is_local(content, size), Ok(false)) {
-                let (on_disk, stamp) = (OnDisk { entry: node.entry.clone(), base }, stat.as_ref().map(Stamp::of));
+            if stat.is_some() || (base.iter().all(is_own) && matches!(self.is_local(content, size), Ok(false))) {
+                let on_disk = OnDisk { entry: node.entry.clone(), base };
+                let stamp = stat.as_ref().map(Stamp::of);
                 self.index.adopt_dormant(path.clone(), on_disk, stamp);
             }
         }
@@ -170,7 +175,9 @@ impl<F: FileSystem> Engine<F> {
 
     /// Brings the rules up to date, and applies their changes.
     pub(super) fn follow_rules(&mut self) -> io::Result<()> {
-        let (now, is_watched, shared) = (self.shared.clock.now, self.unwatched().is_empty(), &mut self.shared);
+        let now = self.shared.clock.now;
+        let is_watched = self.unwatched().is_empty();
+        let shared = &mut self.shared;
         let has_events = shared.peers.values().any(|peer| peer.disclosure.is_caught_up());
         shared.rules.check_first_peer(now, !shared.peers.is_empty(), has_events);
         shared.refresh_rules();
@@ -245,7 +252,9 @@ impl<F: FileSystem> Engine<F> {
         let paths: Vec<_> = index.all_dormant().map(|(path, _)| path).filter(is_it).cloned().collect();
         let changes = paths.iter().map(|path| Change::new(path.clone(), None, history.tree().heads(path))).collect();
         if !paths.is_empty() && self.shared.publish_before_install(changes)?.is_ok() {
-            paths.iter().for_each(|path| drop(self.shared.index.remove(path)));
+            for path in &paths {
+                self.shared.index.remove(path);
+            }
         }
         Ok(())
     }
@@ -274,7 +283,8 @@ impl<F: FileSystem> Engine<F> {
     /// Publishes the deletion of each version that the user deleted here while it was ignored, and that no peer can send either. Returns
     /// true if there was one. Call this only while all trusted peers are connected and idle.
     pub(super) fn drop_lost_versions(&mut self) -> io::Result<bool> {
-        let (tree, index) = (self.shared.journal.tree(), &self.shared.index);
+        let tree = self.shared.journal.tree();
+        let index = &self.shared.index;
         let tombstone = |path: &RelPath| {
             let node = tree.at(path)?;
             let is_it =
@@ -289,7 +299,9 @@ impl<F: FileSystem> Engine<F> {
         if changes.is_empty() || self.shared.publish_before_install(changes)?.is_err() {
             return Ok(false);
         }
-        dormant.iter().for_each(|path| drop(self.shared.index.remove(path)));
+        for path in &dormant {
+            self.shared.index.remove(path);
+        }
         Ok(true)
     }
 }

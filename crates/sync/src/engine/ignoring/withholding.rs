@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use netbelt_wire::mutant;
+
 use crate::engine::shared::Shared;
 use crate::folder::FileSystem;
 use crate::merge::{ContentId, DeviceId, Entry, Recall, RelPath};
-use netbelt_wire::mutant;
 
 /// The contents that only ignored paths ever had, for one version of the rules.
 #[derive(Default)]
@@ -53,9 +54,9 @@ pub(in crate::engine) fn may_send<F: FileSystem>(
     let is_open = |path| !shared.rules.is_paused(path) && !shared.rules.is_ignored(path, false);
     let is_allowed = (is_caught_up || mutant!("sync_sends_before_rules_arrive"))
         && (shared.index.with_content(content).any(is_open)
-            || shared.index.with_content(content).next().is_none()
+            || (shared.index.with_content(content).next().is_none()
                 && !shared.rules.has_pause()
-                && !secrets.contains(shared, content));
+                && !secrets.contains(shared, content)));
     let is_allowed = is_allowed && !is_ignored_by_mirror(shared, to, content);
     let rules = &shared.rules;
     let has_it = |entry: &Entry| matches!(entry, Entry::File { content: other, .. } if *other == content);

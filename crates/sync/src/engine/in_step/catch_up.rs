@@ -3,6 +3,9 @@
 use std::io;
 use std::time::Duration;
 
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
+
 use crate::engine::connection::agreement::{Mark, Scan};
 use crate::engine::connection::barrier::{
     Awaited, CallTime, EarlierChange, EarlierChanges, Obstacle, OwnRound, Round, Stage,
@@ -14,8 +17,6 @@ use crate::engine::scan::scanner::Hashing;
 use crate::engine::{Engine, Work};
 use crate::folder::FileSystem;
 use crate::merge::{DeviceId, RelPath};
-use netbelt_wire::mutant;
-use netbelt_wire::time::Time;
 
 /// Pause after a round that found files which cannot be synchronised.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -44,7 +45,9 @@ impl<F: FileSystem> Engine<F> {
         }
         self.calls.since.get_or_insert(CallTime::NEXT_STEP);
         if let Some(peer) = self.shared.peers.get_mut(&peer) {
-            (peer.barriers.requested, peer.barriers.failures, peer.barriers.repeats) = (self.calls.count, 0, 0);
+            peer.barriers.requested = self.calls.count;
+            peer.barriers.failures = 0;
+            peer.barriers.repeats = 0;
         }
         self.ask(peer, Scan::All);
     }
@@ -56,9 +59,12 @@ impl<F: FileSystem> Engine<F> {
 
     /// Stops waiting for all peers.
     pub(crate) fn end_calls(&mut self) {
-        (self.calls.since, self.calls.is_overtaken) = (None, false);
+        self.calls.since = None;
+        self.calls.is_overtaken = false;
         for peer in self.shared.peers.values_mut() {
-            (peer.barriers.requested, peer.barriers.own, peer.barriers.failed_at) = (0, None, None);
+            peer.barriers.requested = 0;
+            peer.barriers.own = None;
+            peer.barriers.failed_at = None;
         }
     }
 
@@ -126,8 +132,9 @@ impl<F: FileSystem> Engine<F> {
     }
 
     fn advance_own_round(&mut self, id: DeviceId) -> io::Result<()> {
-        let (now, rules_version, is_overtaken) =
-            (self.shared.clock.now, self.shared.rules.version(), self.calls.is_overtaken);
+        let now = self.shared.clock.now;
+        let rules_version = self.shared.rules.version();
+        let is_overtaken = self.calls.is_overtaken;
         let departures = self.shared.scan.departures();
         let barriers = &mut self.peer(id).barriers;
         let is_due = is_overtaken
@@ -288,7 +295,8 @@ impl<F: FileSystem> Engine<F> {
             return None;
         }
         self.queue_tree_changes();
-        let (shared, wanted) = (&self.shared, self.shared.todo.wanted());
+        let shared = &self.shared;
+        let wanted = self.shared.todo.wanted();
         let content_of = |path: &RelPath| shared.journal.tree().at(path)?.entry.content();
         let Awaited { left, contents } = awaited.get_or_insert_with(|| Awaited {
             left: wanted.iter().cloned().collect(),

@@ -5,6 +5,8 @@
 
 mod catch_up;
 
+use netbelt_wire::mutant;
+
 use super::connection::access::Access;
 use super::connection::agreement::{Mark, Scan, incomplete};
 use super::connection::barrier::{CallTime, Round};
@@ -13,7 +15,6 @@ use super::pending::Goal;
 use super::{Engine, Message, Notice};
 use crate::folder::FileSystem;
 use crate::merge::DeviceId;
-use netbelt_wire::mutant;
 
 impl<F: FileSystem> Engine<F> {
     /// Returns true if this directory and `peer` are both idle and have the same files. This directory rejects changes by read-only
@@ -28,7 +29,8 @@ impl<F: FileSystem> Engine<F> {
     /// that one side has not applied or cannot read, or a deletion that its user has not confirmed.
     pub fn is_lacking(&self, peer: DeviceId) -> bool {
         let lacks = |peer| {
-            self.is_incomplete(peer) || self.is_idle && !self.has_reached(Goal::Complete) && self.has_same_events(peer)
+            self.is_incomplete(peer)
+                || (self.is_idle && !self.has_reached(Goal::Complete) && self.has_same_events(peer))
         };
         self.shared.peers.get(&peer).is_some_and(lacks)
     }
@@ -36,7 +38,9 @@ impl<F: FileSystem> Engine<F> {
     /// Scans the directories that are not watched, here and on the peers that seem to be in step.
     pub fn verify_steps(&mut self) {
         let peers: Vec<_> = self.shared.peers.keys().copied().filter(|peer| self.is_in_step(*peer)).collect();
-        peers.into_iter().for_each(|peer| self.ask(peer, Scan::Unwatched));
+        for peer in peers {
+            self.ask(peer, Scan::Unwatched);
+        }
         self.poll_for_status();
     }
 
@@ -77,11 +81,14 @@ impl<F: FileSystem> Engine<F> {
 
     /// Reports to each peer that this engine is idle.
     pub(super) fn send_settled(&mut self) {
-        let (is_complete, version) = (self.has_reached(Goal::Complete), self.shared.index.version());
+        let is_complete = self.has_reached(Goal::Complete);
+        let version = self.shared.index.version();
         for peer in self.shared.peers.values_mut() {
             let digest = self.shared.journal.history().digest_with(&peer.rejected_chains);
             let digest = if is_complete && peer.rejected_chains.is_empty() { digest } else { incomplete(digest) };
-            peer.agreement.settle(digest, version).for_each(|mark| peer.send_mark(mark));
+            for mark in peer.agreement.settle(digest, version) {
+                peer.send_mark(mark);
+            }
         }
     }
 
@@ -89,10 +96,11 @@ impl<F: FileSystem> Engine<F> {
     pub(super) fn update_peers(&mut self) {
         self.rights.check_caught_up(&mut self.shared);
         let is_busy = !self.is_idle && !self.has_reached(Goal::Quiet) && !mutant!("sync_busy_peer_stays_in_step");
-        let (now, shared) = (self.shared.clock.now, &mut self.shared);
+        let now = self.shared.clock.now;
+        let shared = &mut self.shared;
         let is_unpublished = |path| {
             shared.todo.unpublished().contains_key(path)
-                || shared.todo.has_check(path) && !shared.rules.holds_back(path, now)
+                || (shared.todo.has_check(path) && !shared.rules.holds_back(path, now))
                 || self.scanner.hashing.iter().any(|hashing| hashing.path() == path)
         };
         let mut has_invited = false;

@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::record::Identity;
-use super::record::file;
+use super::record::{Identity, file};
 use super::{Index, IndexEntry, PathTable, Stamp};
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
@@ -21,7 +20,8 @@ pub(super) struct Volume {
 impl Volume {
     /// Returns the id if it is the recorded one. The serial number counts only if both have it, because a container may not show it.
     pub(super) fn confirmed_id(&self, recorded_log_inode: Option<u64>) -> Option<u64> {
-        let (id, before) = (self.id?, self.recorded_id? ^ recorded_log_inode?);
+        let id = self.id?;
+        let before = self.recorded_id? ^ recorded_log_inode?;
         (id == before || id.min(before) == id.max(before) & u64::from(u32::MAX)).then_some(id.max(before))
     }
 
@@ -33,7 +33,8 @@ impl Volume {
     ) -> Vec<RelPath> {
         let Ok(index) = disk.stat(&file()) else { return Vec::new() };
         let key = |stamp: &Stamp| (!stamp.is_directory).then_some((stamp.size, stamp.mtime));
-        let (mut gone, mut files) = (BTreeSet::new(), Vec::new());
+        let mut gone = BTreeSet::new();
+        let mut files = Vec::new();
         for (path, known) in entries {
             let content = known.content().map(|content| content.prefix());
             let is_on_volume = |stamp: &&mut Stamp| [self.recorded_device, index.device].contains(&stamp.device);
@@ -58,7 +59,7 @@ impl Volume {
             let differ = twins.iter().any(|(_, content, _)| *content != first);
             let paths = twins.iter().map(|(.., path)| *path);
             doubtful
-                .extend(paths.filter(|path| gone.contains(&key) || differ && is_in_changed_directory(path)).cloned());
+                .extend(paths.filter(|path| gone.contains(&key) || (differ && is_in_changed_directory(path))).cloned());
         }
         doubtful
     }
@@ -69,7 +70,7 @@ impl<F: FileSystem> Index<F> {
         let log_inode = self.recorded_log_inode.unwrap_or(self.log_inode);
         Identity {
             log_inode,
-            lasting_id: self.volume.id.filter(|_| !self.was_copied()),
+            lasting_id: if self.was_copied() { None } else { self.volume.id },
             device: self.volume.recorded_device,
         }
     }
@@ -105,7 +106,9 @@ impl<F: FileSystem> Index<F> {
         for (path, stamp) in self.paths.iter().filter_map(|(path, known)| Some((path, known.stamp?))) {
             self.inodes.insert(stamp.inode, path.clone());
         }
-        doubtful.iter().for_each(|path| self.distrust_stamp(path));
+        for path in &doubtful {
+            self.distrust_stamp(path);
+        }
     }
 
     /// `old_device` is the recorded device of the log, or 0 in an index without that record.

@@ -22,10 +22,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 
 use bytes::{Buf, BytesMut};
-
-use crate::folder::FileSystem;
-use crate::merge::path_map::PathMap;
-use crate::merge::{ContentId, Disk, EventId, History, OnDisk, RelPath, Tree};
 use devices::Volume;
 use path_table::PathTable;
 use record::{
@@ -34,6 +30,10 @@ use record::{
 };
 pub(super) use record::{IndexEntry, Placement, Stamp};
 use unflushed::Unflushed;
+
+use crate::folder::FileSystem;
+use crate::merge::path_map::PathMap;
+use crate::merge::{ContentId, Disk, EventId, History, OnDisk, RelPath, Tree};
 
 /// The index file is rewritten when it exceeds its estimated minimum size by this factor.
 const COMPACTION_FACTOR: u64 = 3;
@@ -140,10 +140,14 @@ impl<F: FileSystem> Index<F> {
             device: disk.stat(&RelPath::private("events.jsonl"))?.device,
             volume: Volume { id: disk.lasting_id(), ..Volume::default() },
         };
-        let (mut paths, mut placements) = (PathMap::default(), BTreeMap::new());
+        let mut paths = PathMap::default();
+        let mut placements = BTreeMap::new();
         let last_frame = index.read(disk, size, tree, &mut paths, &mut placements)?;
-        (index.contents, index.inodes) = (PathTable::with_capacity(paths.len()), PathTable::with_capacity(paths.len()));
-        paths.into_pairs().for_each(|(path, known)| index.insert(path, known.expect("`read` fills each slot")));
+        index.contents = PathTable::with_capacity(paths.len());
+        index.inodes = PathTable::with_capacity(paths.len());
+        for (path, known) in paths.into_pairs() {
+            index.insert(path, known.expect("`read` fills each slot"));
+        }
         let old_device = index.volume.recorded_device;
         index.follow_remount(disk);
         if !index.was_copied() {
@@ -376,7 +380,9 @@ impl<F: FileSystem> Index<F> {
     /// Allocates the paths of the replaced files anew. Each would otherwise keep a page of unloaded events from being freed.
     pub(super) fn gather_origins(&mut self) {
         let mut records = BytesMut::new();
-        std::mem::take(&mut self.origins).iter().for_each(|origin| put_origin(&mut records, origin));
+        for origin in &std::mem::take(&mut self.origins) {
+            put_origin(&mut records, origin);
+        }
         let mut records = records.freeze();
         while let Ok((path, Record::Origin(inode, event))) = take_record(&mut records) {
             self.push_origin(Origin { inode, event, path });
@@ -465,7 +471,9 @@ impl<F: FileSystem> Index<F> {
         written?;
         // The index file has just marked these paths as being changed. Queue the paths' current entries, so that the next save clears the
         // marks. If the planned change does not happen, the queued entries are still correct.
-        paths.iter().for_each(|path| self.repeat_record(path));
+        for path in paths {
+            self.repeat_record(path);
+        }
         Ok(())
     }
 
@@ -524,7 +532,8 @@ impl<F: FileSystem> Index<F> {
         for path in std::mem::take(&mut self.unfinished) {
             self.repeat_record(&path);
         }
-        (self.is_count_stale, self.unflushed.is_new) = (true, true);
+        self.is_count_stale = true;
+        self.unflushed.is_new = true;
     }
 
     /// Writes the unsaved changes to the index file. `indexed_events` is how many events of the event log the index reflects, if known. If
@@ -560,7 +569,8 @@ impl<F: FileSystem> Index<F> {
     }
 
     fn append(&mut self, disk: &F, indexed_events: Option<usize>, is_shutdown: bool) -> io::Result<()> {
-        let (mut frames, unsaved_len) = (BytesMut::new(), self.unsaved.len());
+        let mut frames = BytesMut::new();
+        let unsaved_len = self.unsaved.len();
         let identity = self.identity();
         put_state(&mut self.unsaved, &self.unfinished, indexed_events, identity);
         put_frame(&mut frames, &self.unsaved);
@@ -590,9 +600,13 @@ impl<F: FileSystem> Index<F> {
         if disk.find(&new)?.is_some() {
             disk.remove_file(&new)?;
         }
-        let (file, mut len) = (disk.create(&new)?, 0);
-        let (mut frames, mut frame) = (BytesMut::from(&MAGIC[..]), BytesMut::new());
-        self.unflushed.events.into_iter().for_each(|events| put_flushed(&mut frame, events));
+        let file = disk.create(&new)?;
+        let mut len = 0;
+        let mut frames = BytesMut::from(&MAGIC[..]);
+        let mut frame = BytesMut::new();
+        if let Some(events) = self.unflushed.events {
+            put_flushed(&mut frame, events);
+        }
         let removed = self.unflushed.removed.iter().map(|path| (path, None));
         for (path, known) in removed.chain(self.paths.iter().map(|(path, known)| (path, Some(&**known)))) {
             put_record(&mut frame, path, known);
@@ -604,8 +618,12 @@ impl<F: FileSystem> Index<F> {
                 frames.clear();
             }
         }
-        self.dormant.iter().for_each(|(path, known)| put_dormant(&mut frame, path, known));
-        self.origins.iter().for_each(|origin| put_origin(&mut frame, origin));
+        for (path, known) in &self.dormant {
+            put_dormant(&mut frame, path, known);
+        }
+        for origin in &self.origins {
+            put_origin(&mut frame, origin);
+        }
         put_state(&mut frame, &self.unfinished, indexed_events, Identity { device: self.device, ..self.identity() });
         put_frame(&mut frames, &frame);
         if is_shutdown {
@@ -615,7 +633,8 @@ impl<F: FileSystem> Index<F> {
         disk.sync(&file)?;
         disk.rename_over(&new, &self::file())?;
         self.volume.recorded_device = self.device;
-        (self.file, self.len) = (file, len + frames.len() as u64);
+        self.file = file;
+        self.len = len + frames.len() as u64;
         self.mark_saved(indexed_events);
         disk.sync_directory(&new.parent().unwrap_or_default())
     }
@@ -645,9 +664,12 @@ mod tests {
         let on_disk = OnDisk { entry, base: vec![EventId([2; 32])] };
         let known = IndexEntry { on_disk, stamp: None, is_racy: false, is_unflushed: true, is_held: false };
         let path = |number: u64| RelPath::new(format!("{number:0200}")).unwrap();
-        (0..9000).for_each(|number| index.put(path(number), known.clone()));
-        (0..=MAX_ORIGINS as u64)
-            .for_each(|inode| index.push_origin(Origin { inode, event: EventId([2; 32]), path: path(inode) }));
+        for number in 0..9000 {
+            index.put(path(number), known.clone());
+        }
+        for inode in 0..=MAX_ORIGINS as u64 {
+            index.push_origin(Origin { inode, event: EventId([2; 32]), path: path(inode) });
+        }
         index.mark_flushed(&disk, 7, |_| false).unwrap();
         index.remove(&path(8999));
         index.rewrite(&disk, Some(0), true).unwrap();

@@ -69,9 +69,12 @@ mod tests {
 
     #[test]
     fn table_equals_a_sorted_set_and_returns_its_memory() {
-        let (mut table, mut model, mut rng) = (PathTable::default(), BTreeSet::new(), ChaCha8Rng::seed_from_u64(1));
+        let mut table = PathTable::default();
+        let mut model = BTreeSet::new();
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
         for _ in 0..10_000 {
-            let (key, path) = (rng.next_u64() % 100, path(&(rng.next_u64() % 4).to_string()));
+            let key = rng.next_u64() % 100;
+            let path = path(&(rng.next_u64() % 4).to_string());
             if model.insert((key, path.clone())) {
                 table.insert(key, path);
             } else {
@@ -81,7 +84,9 @@ mod tests {
             assert!(table.at(key).eq(model.iter().filter(|pair| pair.0 == key).map(|pair| &pair.1)));
             assert_eq!(table.len(), model.len());
         }
-        model.iter().for_each(|(key, path)| table.remove(*key, path));
+        for (key, path) in &model {
+            table.remove(*key, path);
+        }
         assert!(table.len() == 0 && table.first.capacity() < 8);
     }
 }

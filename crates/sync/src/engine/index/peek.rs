@@ -54,9 +54,11 @@ pub(crate) fn read_index(disk: &impl FileSystem) -> io::Result<BTreeMap<RelPath,
     if disk.find(&file())?.is_none() {
         return Ok(paths);
     }
-    let (file, mut at) = (disk.open(&file())?, MAGIC.len() as u64);
+    let file = disk.open(&file())?;
+    let mut at = MAGIC.len() as u64;
     let size = disk.stat_file(&file)?.size;
-    let (mut volume, mut log_inode) = (Volume::default(), None);
+    let mut volume = Volume::default();
+    let mut log_inode = None;
     while let Some(mut frame) = read_frame(disk, &file, at, size)? {
         at += 8 + frame.len() as u64;
         while let Ok((path, record)) = take_record(&mut frame) {

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::io;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use netbelt_wire::{WireError, put_sized, take, take_sized};
 
 use crate::folder::{FileSystem, Kind, Stat};
 use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, WallTime};
-use netbelt_wire::{WireError, put_sized, take, take_sized};
 
 /// Target size in bytes of a frame (a checksummed group of records) in the index file.
 pub(super) const FRAME_BYTES: usize = 1 << 20;
@@ -119,7 +119,7 @@ impl Placement {
         let key = |stamp: Stamp| (stamp.is_directory, stamp.size, stamp.mtime);
         let at_temp = disk.find(&self.temp)?.map(|stat| key(Stamp::of(&stat)));
         let is_in_tree = self.temp.name().starts_with(b"t"); // `temp` is then the new directory around the file
-        Ok(at_temp.is_none() || !is_in_tree && at_temp != self.entry.stamp.map(key))
+        Ok(at_temp.is_none() || (!is_in_tree && at_temp != self.entry.stamp.map(key)))
     }
 }
 
@@ -145,7 +145,8 @@ pub(super) fn put_frame(out: &mut BytesMut, body: &[u8]) {
 pub(super) fn read_frame<F: FileSystem>(disk: &F, file: &F::File, offset: u64, size: u64) -> io::Result<Option<Bytes>> {
     let mut header = [0; 8];
     disk.read_at(file, &mut header, offset)?;
-    let (len, sum) = ((&header[..4]).get_u32(), (&header[4..]).get_u32());
+    let len = (&header[..4]).get_u32();
+    let sum = (&header[4..]).get_u32();
     if offset + 8 + u64::from(len) > size {
         return Ok(None);
     }
@@ -270,7 +271,8 @@ pub(super) fn take_record(from: &mut Bytes) -> Result<(RelPath, Record), WireErr
 
 fn take_known(from: &mut Bytes) -> Result<IndexEntry, WireError> {
     let on_disk = take_on_disk(from)?;
-    let (is_racy, flags) = (from.try_get_u8()? == 1, from.try_get_u8()?);
+    let is_racy = from.try_get_u8()? == 1;
+    let flags = from.try_get_u8()?;
     let stamp = if from.try_get_u8()? == 0 {
         None
     } else {
@@ -306,7 +308,9 @@ fn put_on_disk(out: &mut BytesMut, OnDisk { entry, base }: &OnDisk) {
         }
     }
     out.put_u16(base.len() as u16);
-    base.iter().for_each(|id| out.put_slice(&id.0));
+    for id in base {
+        out.put_slice(&id.0);
+    }
 }
 
 fn take_on_disk(from: &mut Bytes) -> Result<OnDisk, WireError> {

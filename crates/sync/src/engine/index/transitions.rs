@@ -20,7 +20,10 @@ impl<F: FileSystem> Index<F> {
     /// Records that a scan has found the indexed content. `entry` has its attributes.
     pub(in crate::engine) fn record_scan(&mut self, path: &RelPath, entry: Entry, stamp: Stamp, is_racy: bool) {
         self.update(path, |known| {
-            (known.on_disk.entry, known.stamp, known.is_racy, known.is_held) = (entry, Some(stamp), is_racy, false);
+            known.on_disk.entry = entry;
+            known.stamp = Some(stamp);
+            known.is_racy = is_racy;
+            known.is_held = false;
         });
     }
 

@@ -32,7 +32,9 @@ impl Unflushed {
     pub(super) fn on_put(&mut self, path: &RelPath, known: &IndexEntry) {
         if known.is_unflushed {
             self.is_new = true;
-            self.listed.iter_mut().for_each(|listed| listed.extend([path.clone()]));
+            if let Some(listed) = &mut self.listed {
+                listed.extend([path.clone()]);
+            }
             self.listed.take_if(|listed| listed.len() > MAX_LISTED);
         }
     }
@@ -76,11 +78,11 @@ impl<F: FileSystem> Index<F> {
 
     /// Marks all entries as possibly not durable. A scan then downloads a missing file again, instead of treating it as deleted.
     pub(in crate::engine) fn mark_all_unflushed(&mut self) {
-        self.paths
-            .iter_mut_from(&RelPath::root())
-            .map(|(_, known)| &mut **known)
-            .chain(self.dormant.values_mut())
-            .for_each(|known| known.is_unflushed = true);
+        for known in
+            self.paths.iter_mut_from(&RelPath::root()).map(|(_, known)| &mut **known).chain(self.dormant.values_mut())
+        {
+            known.is_unflushed = true;
+        }
         self.unflushed = Unflushed { listed: None, is_new: true, ..Unflushed::default() };
     }
 
@@ -117,7 +119,8 @@ impl<F: FileSystem> Index<F> {
             put_dormant(&mut self.unsaved, path, known);
         }
         self.unflushed.removed.clear();
-        (self.unflushed.events, self.unflushed.is_new) = (Some(events), false);
+        self.unflushed.events = Some(events);
+        self.unflushed.is_new = false;
         put_flushed(&mut self.unsaved, events);
         self.has_unsynced_flush = true;
         self.save(disk, Some(events), false)

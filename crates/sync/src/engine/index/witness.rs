@@ -21,7 +21,8 @@ fn is_needed(disk: &impl FileSystem) -> bool {
 /// Returns false if the witness is missing, or if a power failure has emptied it.
 pub(super) fn was_copied(disk: &impl FileSystem) -> bool {
     let has_other_inode = || {
-        let (file, mut inode) = (disk.open(&path())?, [0; 8]);
+        let file = disk.open(&path())?;
+        let mut inode = [0; 8];
         disk.read_at(&file, &mut inode, 0)?;
         let stat = disk.stat_file(&file)?;
         // FUSE can renumber a file at a rename or a mount, but that leaves the ctime near the mtime.
@@ -37,9 +38,13 @@ pub(super) fn renew(disk: &impl FileSystem) {
         // The first free inodes lie among those of `.sync`, where `tar --sort=inode` would put the witness again.
         let fillers: Vec<_> =
             (0..SKIPPED_INODES).map(|number| RelPath::private(&format!("tmp/filler{number}"))).collect();
-        fillers.iter().try_for_each(|filler| disk.create(filler).map(drop))?;
+        for filler in &fillers {
+            disk.create(filler).map(drop)?;
+        }
         let file = disk.create(&temporary)?;
-        fillers.iter().try_for_each(|filler| disk.remove_file(filler))?;
+        for filler in &fillers {
+            disk.remove_file(filler)?;
+        }
         disk.write_at(&file, &disk.stat_file(&file)?.inode.to_be_bytes(), 0)?;
         disk.rename_over(&temporary, &path())
     };

@@ -8,14 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
+
 use crate::engine::Notice;
 use crate::engine::index::{IndexEntry, Placement, Stamp};
 use crate::engine::rules::Editor;
 use crate::engine::shared::Shared;
 use crate::folder::{FileSystem, Kind, Listing, Stat, is_absent, is_left_behind};
 use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, Step};
-use netbelt_wire::mutant;
-use netbelt_wire::time::Time;
 
 /// A temporary file with new content that is ready to be installed.
 pub(in crate::engine) struct Staged {
@@ -439,7 +440,8 @@ impl Installer {
         };
         let stamp = stat.as_ref().map(Stamp::of);
         let is_written = |stamp| ready.is_some_and(|ready| !ready.equals_except_ctime(&stamp)) && !entry.is_directory();
-        let (on_disk, is_racy) = (OnDisk { entry: entry.clone(), base: heads.to_vec() }, stamp.is_none_or(is_written));
+        let on_disk = OnDisk { entry: entry.clone(), base: heads.to_vec() };
+        let is_racy = stamp.is_none_or(is_written);
         self.index_installed(shared, path, IndexEntry::changed(on_disk, stamp.or(ready), is_racy));
         Ok(StepOutcome::Applied)
     }
@@ -510,7 +512,7 @@ impl Installer {
         };
         let stamp = was.stamp.expect("it was looked at");
         let is_local = shared.is_local_version(&was);
-        let newer = successor.filter(|_| !is_local); // keep it as one file
+        let newer = if !is_local { successor } else { None }; // keep it as one file
         match shared.versions.store_mut().keep(&shared.disk, &aside, content, newer, (stamp.size, stamp.mtime)) {
             Ok(is_written) => {
                 if is_local {

@@ -19,7 +19,7 @@ use crate::merge::{ContentId, OnDisk, RelPath, WallTime};
 
 const REVERTED: &str = "reverted.jsonl";
 /// For this time, the size limit spares a reverted version, because no peer has a copy.
-const SPARED_FOR: Duration = Duration::from_secs(24 * 3600);
+const SPARED_FOR: Duration = Duration::from_hours(24);
 
 /// A line of the list of reverted files.
 #[derive(Deserialize)]
@@ -126,7 +126,7 @@ impl<F: FileSystem> Shared<F> {
                 self.fetch_again(path);
                 continue;
             };
-            let base = self.index.get(&path).map(|known| known.on_disk.base.clone()).unwrap_or_default();
+            let base = self.index.get(&path).map_or_default(|known| known.on_disk.base.clone());
             self.index.record_change(path.clone(), IndexEntry::changed(OnDisk { entry, base }, stamp, is_racy));
             self.todo.wake(&path);
             self.todo.want(path);

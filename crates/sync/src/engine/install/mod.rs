@@ -13,6 +13,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::time::Duration;
 
+use installer::{Available, Staged, StepOutcome, path_of};
+use netbelt_wire::mutant;
+
 use super::Engine;
 use super::index::Stamp;
 use super::publish::attributes::keep_originals;
@@ -23,8 +26,6 @@ use super::todo::INSTALL_RETRY_DELAY;
 use super::transfer::backlog;
 use crate::folder::{FileSystem, WHOLE, is_absent};
 use crate::merge::{Entry, EventId, Recall, RelPath, Step, plan};
-use installer::{Available, Staged, StepOutcome, path_of};
-use netbelt_wire::mutant;
 
 /// Maximum number of install steps before other work can run. Tests use a small number to interleave the steps with other work.
 const MAX_STEPS: usize = if cfg!(test) { 3 } else { 1000 };
@@ -66,7 +67,7 @@ impl<F: FileSystem> Engine<F> {
             || self.shared.rules.has_news()
             || self.shared.rules.waits_for_first_peer()
             || self.shared.role.must_revert_first()
-            || self.shared.recovery.is_active() && !self.scanner.hashing.is_empty()
+            || (self.shared.recovery.is_active() && !self.scanner.hashing.is_empty())
             || move_directory::is_waiting(&mut self.shared)
         {
             return Ok(false);
@@ -104,7 +105,9 @@ impl<F: FileSystem> Engine<F> {
         if self.plan.steps.is_empty() {
             let Plan { paths, incomplete, changed, .. } = std::mem::take(&mut self.plan);
             let done = paths.iter().filter(|path| !incomplete.contains(path) && !changed.contains(path));
-            done.for_each(|path| self.shared.todo.remove_wanted(path));
+            for path in done {
+                self.shared.todo.remove_wanted(path);
+            }
             self.shared.todo.want_all(incomplete);
         }
         Ok(true)
@@ -207,7 +210,9 @@ impl<F: FileSystem> Engine<F> {
                     // A parent directory is missing, so schedule a scan of each ancestor. Skip an ancestor whose scan is already scheduled,
                     // because scheduling the scan again would postpone it.
                     let ancestors = path.ancestors().filter(|at| !at.is_root() && !self.shared.todo.has_check(at));
-                    ancestors.collect::<Vec<_>>().into_iter().for_each(|at| self.shared.recheck(at));
+                    for at in ancestors.collect::<Vec<_>>() {
+                        self.shared.recheck(at);
+                    }
                     self.shared.troubles.clear(path); // reset the backoff, because the error is temporary
                 }
                 if !follows_directory {
@@ -299,7 +304,9 @@ impl<F: FileSystem> Engine<F> {
         let done =
             new_directory::install_all(&mut self.shared, &mut self.installer, &self.fetches, self.plan.steps.iter())?;
         self.plan.steps.retain(|step| !done.contains(path_of(step)));
-        done.iter().for_each(|path| self.shared.troubles.clear(path));
+        for path in &done {
+            self.shared.troubles.clear(path);
+        }
         self.report_available();
         Ok(true)
     }
@@ -347,7 +354,7 @@ impl<F: FileSystem> Engine<F> {
         }
         // This path has no temporary file yet. Check whether its content has just arrived, in another file or in a saved old version.
         let is_here = self.shared.index.with_content(*content).next().is_some()
-            || !self.fetches.waits_for(*content) && !self.shared.troubles.has(path);
+            || (!self.fetches.waits_for(*content) && !self.shared.troubles.has(path));
         Some(if is_here && !self.shared.troubles.lacks_room(path) {
             StepOutcome::Deferred
         } else {
@@ -372,7 +379,9 @@ impl<F: FileSystem> Engine<F> {
     fn stage(&mut self, steps: &[Step]) -> io::Result<()> {
         let stale =
             self.installer.staged.iter().filter(|(path, staged)| !self.shared.lacks_content(path, staged.content));
-        stale.map(|(path, _)| path.clone()).collect::<Vec<_>>().iter().for_each(|path| self.unstage(path));
+        for path in &stale.map(|(path, _)| path.clone()).collect::<Vec<_>>() {
+            self.unstage(path);
+        }
         for step in steps {
             let Step::Install { path, entry: entry @ Entry::File { content, size, .. }, .. } = step else { continue };
             if self.installer.staged.get(path).is_some_and(|staged| staged.content == *content) {
@@ -384,7 +393,7 @@ impl<F: FileSystem> Engine<F> {
             // Another path may already have a temporary file with the same content. If none of `steps` writes that path, take over its
             // file. Waiting is not safe, because that path may never be written, for example if its name differs from another name only in
             // case.
-            if let Some(other) = other.filter(|_| !is_staged) {
+            if !is_staged && let Some(other) = other {
                 self.fetches.wait_for(path, *content);
                 self.unstage(&other);
             }
@@ -402,7 +411,9 @@ impl<F: FileSystem> Engine<F> {
             return Ok(());
         }
         self.shared.flush_temps(fresh.iter().map(|staged| &staged.temp))?;
-        fresh.into_iter().for_each(|staged| staged.is_durable = true);
+        for staged in fresh {
+            staged.is_durable = true;
+        }
         Ok(())
     }
 

@@ -80,7 +80,10 @@ fn is_undisturbed<F: FileSystem>(shared: &Shared<F>, from: &RelPath, to: &RelPat
 /// Returns the old and the new path of `from` and of each entry below it, if the tree has them all unchanged at their new paths.
 fn new_paths<F: FileSystem>(shared: &Shared<F>, from: &RelPath, to: &RelPath) -> Option<Vec<(RelPath, RelPath)>> {
     let tree = shared.journal.tree();
-    let mut targets = [(to, tree.at(to).filter(|_| tree.at(from).is_none())?)].into_iter().chain(tree.below(to));
+    if tree.at(from).is_some() {
+        return None;
+    }
+    let mut targets = [(to, tree.at(to)?)].into_iter().chain(tree.below(to));
     let pair = |(old, known): (&RelPath, &IndexEntry)| {
         let rest = &old.as_bytes()[from.as_bytes().len()..];
         let (new, node) = targets.find(|(new, _)| new.as_bytes()[to.as_bytes().len()..] == *rest)?;
@@ -93,10 +96,12 @@ fn new_paths<F: FileSystem>(shared: &Shared<F>, from: &RelPath, to: &RelPath) ->
 /// Returns `top` and the directories below it with their metadata, if they have exactly the indexed entries. An ignored file must stay
 /// behind, because its rule may not cover the new path.
 fn unchanged_directories<F: FileSystem>(shared: &Shared<F>, top: &RelPath) -> Option<BTreeMap<RelPath, Stat>> {
-    let (mut directories, mut open) = (BTreeMap::new(), vec![(top.clone(), shared.disk.find(top).ok()??)]);
+    let mut directories = BTreeMap::new();
+    let mut open = vec![(top.clone(), shared.disk.find(top).ok()??)];
     for (path, known) in [(top, shared.index.get(top)?)].into_iter().chain(shared.index.range(top)) {
         let (found, stat) = open.pop().filter(|(found, stat)| found == path && stat.device == shared.index.device())?;
-        let (before, now) = (known.stamp?, Stamp::of(&stat));
+        let before = known.stamp?;
+        let now = Stamp::of(&stat);
         if before.is_directory && now.is_directory && (before.inode, before.mode) == (now.inode, now.mode) {
             for (name, stat) in shared.disk.list(path).ok()?.into_iter().rev() {
                 open.push((path.join(&name).ok()?, stat));

@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use netbelt_wire::mutant;
+
 use super::installer::Installer;
 use crate::engine::flush::MAX_SINGLE_FLUSHES;
 use crate::engine::index::{IndexEntry, Stamp};
@@ -11,7 +13,6 @@ use crate::engine::shared::Shared;
 use crate::engine::transfer::fetch::Fetches;
 use crate::folder::{FileSystem, Kind};
 use crate::merge::{Entry, EventId, OnDisk, RelPath, Step};
-use netbelt_wire::mutant;
 
 /// Fewer entries are not worth a flush of the whole file system. Tests have small directories.
 const MIN_ENTRIES: usize = if cfg!(test) { 2 } else { 2 * MAX_SINGLE_FLUSHES };
@@ -31,7 +32,8 @@ pub(super) fn install_all<'a, F: FileSystem>(
     let is_ready =
         |path: &RelPath, entry: &Entry| fetches.bytes_of(entry).is_some() && !installer.staged.contains_key(path);
     let trees = select(shared, steps, is_ready);
-    let (mut built, mut done) = (Vec::new(), BTreeSet::new());
+    let mut built = Vec::new();
+    let mut done = BTreeSet::new();
     for entries in trees {
         let temp = shared.scratch.new_temp_tree();
         match build(&shared.disk, fetches, &temp, &entries) {
@@ -70,7 +72,8 @@ fn select<'a, F: FileSystem>(
     steps: impl Iterator<Item = &'a Step>,
     is_ready: impl Fn(&RelPath, &Entry) -> bool,
 ) -> Vec<Entries<'a>> {
-    let (mut trees, mut tree_of) = (Vec::<Entries<'a>>::new(), BTreeMap::new());
+    let mut trees = Vec::<Entries<'a>>::new();
+    let mut tree_of = BTreeMap::new();
     for step in steps.take(MAX_ENTRIES) {
         let Step::Install { path, entry, instead_of: None, heads } = step else { continue };
         let tree = tree_of.get(&path.parent().unwrap_or_default()).copied();
@@ -112,8 +115,8 @@ fn build<F: FileSystem>(
             Entry::Directory { mode } => disk.make_directory(&at, mode)?,
             Entry::Symlink { .. } => unreachable!("no link is selected"),
         }
-        let (on_disk, stamp) =
-            (OnDisk { entry: entry.clone(), base: heads.clone() }, Some(Stamp::of(&disk.stat(&at)?)));
+        let on_disk = OnDisk { entry: entry.clone(), base: heads.clone() };
+        let stamp = Some(Stamp::of(&disk.stat(&at)?));
         Ok((path.clone(), IndexEntry::changed(on_disk, stamp, false)))
     };
     let mut indexed = entries.iter().map(create).collect::<io::Result<Vec<_>>>()?;

@@ -3,9 +3,9 @@
 //! The file is only a cache. It describes the first compressed files of the log, which never change, and has their checksums.
 
 use bytes::{Buf, BufMut, BytesMut};
+use netbelt_wire::WireError;
 
 use crate::merge::{History, MAX_BATCH, Outline};
-use netbelt_wire::WireError;
 
 /// The start of the file. The hash of the rest follows.
 const MAGIC: &[u8; 8] = b"nbcheck1";
@@ -34,12 +34,13 @@ impl Checkpoint {
         let mut out = BytesMut::from(&MAGIC[..]);
         out.put_bytes(0, blake3::OUT_LEN);
         out.put_u32(frames.len() as u32);
-        frames
-            .iter()
-            .flat_map(|it| [it.first as u32, it.file, it.len, it.checksum])
-            .for_each(|value| out.put_u32(value));
+        for value in frames.iter().flat_map(|it| [it.first as u32, it.file, it.len, it.checksum]) {
+            out.put_u32(value);
+        }
         out.put_u32(batches.len() as u32);
-        batches.iter().flat_map(|(offset, len)| [*offset as u32, *len]).for_each(|value| out.put_u32(value));
+        for value in batches.iter().flat_map(|(offset, len)| [*offset as u32, *len]) {
+            out.put_u32(value);
+        }
         Outline::encode(history, &mut out);
         let (hash, body) = out[MAGIC.len()..].split_at_mut(blake3::OUT_LEN);
         hash.copy_from_slice(blake3::hash(body).as_bytes());
@@ -52,9 +53,12 @@ impl Checkpoint {
     }
 
     pub(in crate::engine) fn decode_body(mut from: &[u8]) -> Result<Self, WireError> {
-        let (mut frames, mut batches) = (Vec::<Frame>::new(), Vec::new());
+        let mut frames = Vec::<Frame>::new();
+        let mut batches = Vec::new();
         for _ in 0..from.try_get_u32()? {
-            let (first, file, len) = (from.try_get_u32()? as usize, from.try_get_u32()?, from.try_get_u32()?);
+            let first = from.try_get_u32()? as usize;
+            let file = from.try_get_u32()?;
+            let len = from.try_get_u32()?;
             let offset = match frames.last() {
                 _ if len as usize > 2 * MAX_BATCH => return Err(WireError::Bad("length of a frame")),
                 None if (first, file) == (0, 1) => 0,

@@ -17,13 +17,13 @@ pub(crate) mod erased;
 use std::io;
 
 use bytes::Bytes;
+use checkpoint::{Checkpoint, Frame};
 use crc32c::crc32c;
 use thiserror::Error;
 use zstd::zstd_safe::{find_frame_compressed_size, get_error_name, get_frame_content_size};
 
 use crate::folder::{FileSystem, is_absent};
 use crate::merge::{Added, BadLog, Batch, History, MAX_BATCH, NotAdded, Recall, RelPath, WrongLog, batches};
-use checkpoint::{Checkpoint, Frame};
 
 /// Default size at which `events.jsonl` is compressed: about 10,000 events.
 const PACK_THRESHOLD: u64 = 4 << 20;
@@ -81,7 +81,9 @@ impl<F: FileSystem> Log<F> {
                 file
             }
         };
-        let (frames, batches, pack_threshold) = (Vec::new(), Vec::new(), PACK_THRESHOLD);
+        let frames = Vec::new();
+        let batches = Vec::new();
+        let pack_threshold = PACK_THRESHOLD;
         let mut log = Self {
             file,
             frames,
@@ -114,7 +116,8 @@ impl<F: FileSystem> Log<F> {
             disk.set_len(&log.file, len)?;
         }
         disk.sync(&log.file)?; // the previous process may have been killed before it flushed the file
-        (log.len, log.durable) = (len, len);
+        log.len = len;
+        log.durable = len;
         Ok((log, history, cut))
     }
 
@@ -134,7 +137,9 @@ impl<F: FileSystem> Log<F> {
                 return Err(WrongLog.into());
             }
         }
-        (self.packed, self.frames, self.batches) = (batches.len(), frames, batches);
+        self.packed = batches.len();
+        self.frames = frames;
+        self.batches = batches;
         outline.load(|batch| self.read(disk, batch))
     }
 
@@ -227,10 +232,13 @@ impl<F: FileSystem> Log<F> {
     fn pack_all(&mut self, disk: &F) -> io::Result<()> {
         self.sync(disk)?;
         let number = self.next_file();
-        let (mut frames, mut places) = (Vec::new(), Vec::new());
+        let mut frames = Vec::new();
+        let mut places = Vec::new();
         if self.packed < self.batches.len() {
             write_atomically(disk, &packed_path(number), |file| {
-                let (mut offset, mut first, mut text) = (0, self.packed, Vec::new());
+                let mut offset = 0;
+                let mut first = self.packed;
+                let mut text = Vec::new();
                 for batch in self.packed..self.batches.len() {
                     let one = self.read(disk, batch)?;
                     places.push((text.len() as u64, one.len() as u32));
@@ -254,7 +262,8 @@ impl<F: FileSystem> Log<F> {
             })?;
         }
         disk.set_len(&self.file, 0)?;
-        (self.len, self.durable) = (0, 0);
+        self.len = 0;
+        self.durable = 0;
         self.frames.extend(frames);
         self.batches.splice(self.packed.., places);
         self.packed = self.batches.len();
@@ -264,7 +273,8 @@ impl<F: FileSystem> Log<F> {
 
 /// Reads the log without modifying it, even while another process is writing it. If `is_strict` is true, verifies every signature.
 pub fn read_log<F: FileSystem>(disk: &F, is_strict: bool) -> Result<History, LogError> {
-    let (mut history, path) = (History::new(), active_path());
+    let mut history = History::new();
+    let path = active_path();
     // Read `events.jsonl` first. If another process compresses it meanwhile, its events are then read twice instead of being missed.
     let text = match disk.open(&path) {
         Err(error) if is_absent(&error) => Vec::new(),
@@ -294,7 +304,8 @@ fn each_frame<F: FileSystem>(
     for number in first_file.. {
         let path = packed_path(number);
         let Some(_) = disk.find(&path)? else { break };
-        let (bytes, mut at) = (read_all(disk, &disk.open(&path)?)?, 0);
+        let bytes = read_all(disk, &disk.open(&path)?)?;
+        let mut at = 0;
         while at < bytes.len() {
             let damaged =
                 |why: String| LogError::Damaged { file: path.clone(), why: format!("damaged at byte {at}: {why}") };

@@ -50,7 +50,7 @@ pub(in crate::engine) fn keep_originals<F: FileSystem>(shared: &Shared<F>, steps
         let is_older =
             time_of(ours).zip(time_of(entry)).is_some_and(|(ours, theirs)| ours < theirs && !is_near(ours, theirs));
         let is_chosen = has_default_mode(entry) && !has_default_mode(ours);
-        if !is_older && !is_chosen || heads.is_empty() || shared.journal.tree().at(path)?.copy_of.is_some() {
+        if (!is_older && !is_chosen) || heads.is_empty() || shared.journal.tree().at(path)?.copy_of.is_some() {
             return None;
         }
         let versions: Vec<Event> = shared

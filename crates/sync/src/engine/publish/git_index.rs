@@ -154,7 +154,9 @@ const fn date_of(event: &Event) -> Option<WallTime> {
 /// Returns true if only versions with one date lead from one of `seen` to the event `id`.
 fn is_refresh_of(history: &History, id: &EventId, seen: &BTreeSet<EventId>) -> bool {
     let Some(event) = history.get(id) else { return false };
-    let (date, mut open, mut visited) = (date_of(&event), event.change.replaces, BTreeSet::new());
+    let date = date_of(&event);
+    let mut open = event.change.replaces;
+    let mut visited = BTreeSet::new();
     while let Some(id) = open.pop() {
         if let Some(before) = history.get(&id).filter(|before| date.is_some() && date_of(before) == date) {
             if seen.contains(&id) {

@@ -10,13 +10,14 @@ pub(super) mod rule_merge;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use netbelt_wire::mutant;
+
 use super::Notice;
 use super::index::IndexEntry;
 use super::shared::Shared;
 use super::todo::{INSTALL_RETRY_DELAY, LocalChange};
 use crate::folder::FileSystem;
 use crate::merge::{Batch, Change, Entry, Node, OnDisk, Recall, RelPath};
-use netbelt_wire::mutant;
 
 /// Once this many local changes are queued, they are published without waiting for the scan to finish.
 pub(super) const PUBLISH_THRESHOLD: usize = 1000;
@@ -110,7 +111,9 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
     let batches = match shared.journal.write(&shared.disk, shared.clock.wall, changes)? {
         Ok(batches) => batches,
         Err(error) => {
-            found.into_keys().for_each(|path| shared.record_error(path, &error));
+            for path in found.into_keys() {
+                shared.record_error(path, &error);
+            }
             shared.todo.pause_installs_until(shared.clock.now + INSTALL_RETRY_DELAY); // also delay installing remote changes, because that would rescan the failed paths at once
             return Ok(true);
         }
@@ -133,7 +136,8 @@ fn index_batch<F: FileSystem>(
     batch: &Batch,
     pending: &mut BTreeMap<RelPath, LocalChange>,
 ) -> Vec<crate::merge::ContentId> {
-    let (now, mut contents) = (shared.clock.now, Vec::new());
+    let now = shared.clock.now;
+    let mut contents = Vec::new();
     for event in &batch.events {
         let Change { path, entry, moved_from, .. } = &event.change;
         let found = pending.remove(path).expect("each event is of a change that was found");
@@ -178,7 +182,9 @@ fn index_batch<F: FileSystem>(
             moved_from.iter().any(|from| from == other) || pending.get(other).is_some_and(|next| next.entry.is_none())
         };
         let others: Vec<_> = names.filter(|other| *other != path && !is_gone(other)).cloned().collect();
-        others.into_iter().for_each(|other| shared.recheck(other));
+        for other in others {
+            shared.recheck(other);
+        }
         shared.index.record_change(path.clone(), IndexEntry::changed(is, found.stamp, found.is_racy));
     }
     contents

@@ -17,7 +17,8 @@ pub(in crate::engine) fn merge<F: FileSystem>(shared: &mut Shared<F>) -> Vec<Cha
 }
 
 fn merge_at<F: FileSystem>(shared: &mut Shared<F>, path: &RelPath) -> Option<Vec<Change>> {
-    let (tree, heads) = (shared.journal.tree(), shared.journal.tree().heads(path));
+    let tree = shared.journal.tree();
+    let heads = shared.journal.tree().heads(path);
     heads
         .iter()
         .filter_map(|id| shared.journal.history().get(id))
@@ -29,7 +30,10 @@ fn merge_at<F: FileSystem>(shared: &mut Shared<F>, path: &RelPath) -> Option<Vec
         Entry::File { content, .. } => read_small(shared, content).filter(|text| !text.contains(&0)),
         Entry::Directory { .. } | Entry::Symlink { .. } => None,
     };
-    let Entry::File { mode, mtime, .. } = tree.at(path).filter(|_| !copies.is_empty())?.entry else { return None };
+    if copies.is_empty() {
+        return None;
+    }
+    let Entry::File { mode, mtime, .. } = tree.at(path)?.entry else { return None };
     let merged = copies.iter().try_fold(text(path)?.to_vec(), |winner, copy| union(&winner, &text(copy)?))?;
     let change = |path: &RelPath, entry| Change::new(path.clone(), entry, tree.heads(path));
     let mut hasher = Hasher::new(merged.len() as u64);
@@ -47,7 +51,8 @@ fn union(winner: &[u8], loser: &[u8]) -> Option<Vec<u8>> {
     let [ours, theirs] =
         [winner, loser].map(|text| text.split(is_end).filter(|line| !line.is_empty()).collect::<Vec<_>>());
     let common = ours.iter().zip(&theirs).take_while(|(a, b)| a == b).count();
-    let (ours, theirs) = (&ours[common..], &theirs[common..]);
+    let ours = &ours[common..];
+    let theirs = &theirs[common..];
     let mut merged = winner.to_vec();
     for line in theirs.iter().filter(|line| !ours.contains(line)) {
         let end = if merged.last().is_none_or(is_end) { "" } else { "\n" };

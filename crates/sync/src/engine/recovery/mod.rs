@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use super::Notice;
+use netbelt_wire::mutant;
+
 use super::index::IndexEntry;
 use super::install::{move_directory, new_directory};
-use super::leftovers;
 use super::shared::Shared;
+use super::{Notice, leftovers};
 use crate::folder::{FileSystem, Kind, Stat, WHOLE, is_absent};
 use crate::merge::{Change, Disk, Entry, Event, OnDisk, Recall, RelPath};
-use netbelt_wire::mutant;
 
 /// The start of the name of a temporary file that marks an unfinished run of a backup, and so outlasts the engine.
 pub(crate) const RUN_MARK: &str = "run-";
@@ -91,14 +91,15 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
     }
     replay_own_events(shared);
     move_directory::finish_interrupted(shared);
-    let (unfinished, mut placed) = (shared.index.unfinished().clone(), shared.index.take_unindexed_installs());
+    let unfinished = shared.index.unfinished().clone();
+    let mut placed = shared.index.take_unindexed_installs();
     if shared.recovery.lost_power() {
         placed.clear(); // a power failure may have undone the renames that put these new files in place
     }
     for path in &unfinished {
         let new = placed.get(path);
         let known = shared.index.get(path).cloned();
-        let base = known.as_ref().map(|known| known.on_disk.base.clone()).unwrap_or_default();
+        let base = known.as_ref().map_or_default(|known| known.on_disk.base.clone());
         if let Some(known) = known.filter(|known| known.stamp.is_some()) {
             let is_there = matches!(shared.entry_if_unchanged(path), Ok(Some(_)));
             let is_taken = !is_there
@@ -119,7 +120,9 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
             shared.index.record_origin(shared.journal.history(), path, &known);
             shared.todo.want(path.clone());
             // Check each path individually, because a directory scan misses deletions if the directory is not in the index.
-            shared.with_all_below(path).into_iter().for_each(|below| shared.recheck(below));
+            for below in shared.with_all_below(path) {
+                shared.recheck(below);
+            }
         }
         if let Some(new) = new {
             // The engine put a new version at this path before the crash. Index it, so that later local changes count as edits of it.
@@ -135,7 +138,8 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
 /// Schedules a check of each entry whose directory is not indexed, because a scan does not reach it. Such entries remain if the engine
 /// stops after it has found their directory lost.
 pub(super) fn check_orphans<F: FileSystem>(shared: &mut Shared<F>) {
-    let (root, mut orphans) = (RelPath::root(), Vec::new());
+    let root = RelPath::root();
+    let mut orphans = Vec::new();
     let mut indexed_parent = root.clone();
     for (path, _) in shared.index.range(&root) {
         if !path.is_in(&indexed_parent) {
@@ -145,7 +149,9 @@ pub(super) fn check_orphans<F: FileSystem>(shared: &mut Shared<F>) {
             }
         }
     }
-    orphans.into_iter().for_each(|path| shared.recheck(path));
+    for path in orphans {
+        shared.recheck(path);
+    }
 }
 
 /// Replays this device's latest events into the index, because the crash may have happened before the index was saved.
@@ -181,7 +187,8 @@ fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexE
         return Ok(is_whole);
     }
     let Some(manifest) = shared.versions.store().manifest(&shared.disk, content)? else { return Ok(true) };
-    let (mut newer_chunks, seen) = (BTreeSet::new(), shared.journal.history().seen_with(&known.on_disk.base));
+    let mut newer_chunks = BTreeSet::new();
+    let seen = shared.journal.history().seen_with(&known.on_disk.base);
     for event in shared.journal.history().events_of(path) {
         let Some(Entry::File { content: newer, size, .. }) = event.change.entry else { continue };
         if newer != content && size > WHOLE && !seen.contains(&event.id) {
@@ -221,7 +228,7 @@ fn is_moved<F: FileSystem>(
         let is_target = shared.journal.tree().at(other).is_some_and(|node| node.entry.content() == Some(*content));
         let (true, Ok(Some(found))) = (is_target, shared.disk.find(other)) else { return false };
         found.inode == stamp.inode
-            || (found.kind, found.size) == (Kind::File, *size)
-                && shared.has_content(other, *size, *content).unwrap_or(true)
+            || ((found.kind, found.size) == (Kind::File, *size)
+                && shared.has_content(other, *size, *content).unwrap_or(true))
     })
 }

@@ -14,11 +14,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
+
 use super::index::Index;
 use crate::folder::{FileSystem, IgnoreRules, Kind, Level, RuleFile, Unreadable, remember, remembered};
 use crate::merge::{Entry, History, RelPath, original_of};
-use netbelt_wire::mutant;
-use netbelt_wire::time::Time;
 
 /// How long a removed rule stays in force.
 const GRACE: Duration = Duration::from_secs(10);
@@ -143,7 +144,7 @@ impl Rules {
             !path.is_root()
                 && path.ancestors().chain([IgnoreRules::local_level()]).any(|level| self.pauses.contains_key(&level))
         };
-        (self.waiting_since.is_some() || !self.pauses.is_empty() && is_below_pause())
+        (self.waiting_since.is_some() || (!self.pauses.is_empty() && is_below_pause()))
             && !self.in_force.leads_to_rules(path)
     }
 
@@ -224,7 +225,9 @@ impl Rules {
     /// Touches the levels that are due to be read, and those whose pause may be over.
     pub(super) fn touch_due<F: FileSystem>(&mut self, history: &History, index: &Index<F>, now: Time) {
         if std::mem::take(&mut self.is_top_stale) {
-            [RelPath::root(), IgnoreRules::local_level()].into_iter().for_each(|level| self.touch_level(level));
+            for level in [RelPath::root(), IgnoreRules::local_level()] {
+                self.touch_level(level);
+            }
         }
         let is_due = !self.pauses.is_empty() && now >= self.retry_at;
         if is_due {
@@ -232,7 +235,9 @@ impl Rules {
         }
         let is_over = |pause: &Pause| matches!(pause, Pause::Awaited(path) if !is_awaited(history, index, path));
         let paused = self.pauses.iter().filter(|(_, pause)| is_due || is_over(pause)).map(|(level, _)| level.clone());
-        paused.collect::<Vec<_>>().into_iter().for_each(|level| self.touch_level(level));
+        for level in paused.collect::<Vec<_>>() {
+            self.touch_level(level);
+        }
     }
 
     /// Reads the touched levels. Returns the files that have become unreadable.
@@ -251,10 +256,11 @@ impl Rules {
             let copies = history.tree().conflicts().filter(|(_, of)| originals.contains(of)).map(|(copy, _)| copy);
             let is_missing = |path: &&RelPath| is_awaited(history, index, path) && !self.is_ignored(path, false);
             let awaited: Vec<_> = originals.iter().chain(copies).filter(is_missing).cloned().collect();
-            let first_awaited = awaited.first().filter(|_| !mutant!("sync_sends_before_rules_arrive")).cloned();
+            let first_awaited =
+                if !mutant!("sync_sends_before_rules_arrive") { awaited.first().cloned() } else { None };
             level.paths.extend(awaited);
             if unreadable.is_some() {
-                level.files = self.on_disk.level(&directory).map(|old| old.files.clone()).unwrap_or_default();
+                level.files = self.on_disk.level(&directory).map_or_default(|old| old.files.clone());
             }
             let is_relevant = !self.is_ignored(&directory, true);
             let pause = unreadable.map(explained).map(Pause::Unreadable).or(first_awaited.map(Pause::Awaited));
@@ -305,11 +311,15 @@ impl Rules {
         if !removed.is_empty() && is_gone(disk, directory) {
             // No local file needs these rules, so their removal need not be held back.
             removed.retain(|removed| removed.until.is_some());
-            removed.iter_mut().for_each(|removed| removed.by = Editor::Peer);
+            for removed in &mut removed {
+                removed.by = Editor::Peer;
+            }
         }
         let is_edited = self.on_disk.level(directory).map_or(&[][..], |old| &old.files) != level.files;
         if is_edited && by == Editor::User && self.has_read {
-            removed.iter_mut().for_each(|removed| removed.until = removed.until.or(Some(now + GRACE)));
+            for removed in &mut removed {
+                removed.until = removed.until.or(Some(now + GRACE));
+            }
         }
         if is_edited && by == Editor::Peer && !removed.is_empty() {
             self.mark_changed(directory); // a path that was skipped as ignored may only be delayed
@@ -362,7 +372,9 @@ impl Rules {
             let is_deleted = heads.iter().filter_map(|id| history.get(id)).any(|event| event.change.entry.is_none());
             let has_rules = self.on_disk.level(&directory).is_some_and(|level| !level.files.is_empty());
             if is_deleted && !has_rules && !is_gone(disk, &directory) {
-                removed.iter_mut().filter(|removed| is_over(removed)).for_each(|removed| removed.until = None);
+                for removed in removed.iter_mut().filter(|removed| is_over(removed)) {
+                    removed.until = None;
+                }
                 self.is_recorded = false;
             }
             removed.retain(|removed| !is_over(removed));

@@ -22,14 +22,16 @@ impl<F: FileSystem> Shared<F> {
         if missing.is_empty() {
             return true;
         }
-        missing.iter().for_each(|path| self.todo.withdraw_entries(self.clock.now, path));
+        for path in &missing {
+            self.todo.withdraw_entries(self.clock.now, path);
+        }
         let is_file = |path: &RelPath| self.index.get(path).is_some_and(|known| known.content().is_some());
         let moved: BTreeSet<_> = self.todo.unpublished().values().filter_map(|found| found.from.as_ref()).collect();
         let queued = self.todo.unpublished().iter().filter(|(path, found)| found.entry.is_none() && is_file(path));
         let queued = queued.filter(|(path, _)| !moved.contains(path) && git_dir_of_object(path).is_none()).count();
         let arriving = self.todo.unpublished().values().filter_map(|found| found.entry.as_ref()?.content()).collect();
         let lost = self.lost_files(&missing, &arriving, |head| matches!(self.disk.find(head), Ok(Some(_))));
-        let needs_judging = self.was_held(&lost) || !lost.is_empty() && self.is_emptied(&lost);
+        let needs_judging = self.was_held(&lost) || (!lost.is_empty() && self.is_emptied(&lost));
         if needs_judging
             && self.role.is_two_way()
             && self.judge_deletion(&lost, self.index.user_files() - queued) == Verdict::Hold
@@ -59,8 +61,9 @@ impl<F: FileSystem> Shared<F> {
 
     /// Decides whether the user must confirm the deletions in `steps`, which come from peers.
     pub(in crate::engine) fn judge_removals(&mut self, steps: &[Step]) -> Verdict {
-        let (mut removed, mut arriving, mut bytes) =
-            (BTreeSet::new(), BTreeSet::new(), self.scan.guard().recently_deleted(self.clock.now));
+        let mut removed = BTreeSet::new();
+        let mut arriving = BTreeSet::new();
+        let mut bytes = self.scan.guard().recently_deleted(self.clock.now);
         for step in steps {
             match step {
                 Step::Remove { path, was } => {
@@ -133,7 +136,7 @@ impl<F: FileSystem> Shared<F> {
         !name.starts_with(b".")
             && !self.rules.is_ignored(&path, is_directory)
             && (stat.kind == Kind::File
-                || is_directory && self.disk.list_each(&path).is_ok_and(|all| all.readable.iter().any(is_in_it)))
+                || (is_directory && self.disk.list_each(&path).is_ok_and(|all| all.readable.iter().any(is_in_it))))
     }
 
     /// Decides whether losing these files needs confirmation. If so, sets `is_held` in their index entries and notifies the user.
@@ -141,7 +144,9 @@ impl<F: FileSystem> Shared<F> {
         let was_held = self.was_held(lost);
         let verdict = self.scan.guard_mut().judge(self.clock.now, lost, files, was_held);
         if verdict == Verdict::Hold {
-            lost.iter().for_each(|path| self.index.set_held(path, true));
+            for path in lost {
+                self.index.set_held(path, true);
+            }
             self.notices.push_back(Notice::Doubtful { files: lost.len(), of: files });
         }
         verdict

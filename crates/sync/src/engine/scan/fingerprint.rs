@@ -38,8 +38,11 @@ impl Walk {
             }
         });
         let (rules, is_complete) = walked.unwrap_or_default();
-        (walk.is_complete, walk.directories) = (is_complete, sums.finish());
-        rules.texts().for_each(|(level, text)| walk.rules.add(level, text));
+        walk.is_complete = is_complete;
+        walk.directories = sums.finish();
+        for (level, text) in rules.texts() {
+            walk.rules.add(level, text);
+        }
         walk
     }
 
@@ -134,12 +137,16 @@ impl<F: FileSystem> Engine<F> {
         if !self.has_reached(Goal::Finished) || index.has_transient_inodes() {
             return None;
         }
-        let (mut all, tree, root) = (Fingerprint::default(), journal.tree(), RelPath::root());
+        let mut all = Fingerprint::default();
+        let tree = journal.tree();
+        let root = RelPath::root();
         for (path, known) in index.range(&root) {
             let stamp = known.stamp.filter(|stamp| (stamp.is_directory || !known.is_racy) && !known.is_held)?;
             all.add_stamp(path, index.matches(tree, path).then_some(stamp)?);
         }
-        rules.in_force().texts().for_each(|(level, text)| all.add(level, text));
+        for (level, text) in rules.in_force().texts() {
+            all.add(level, text);
+        }
         (all.paths == tree.below(&root).count()).then_some(all)
     }
 }

@@ -50,7 +50,7 @@ impl<F: FileSystem> Scanner<F> {
         // - An incomplete backup or a power failure may have lost the file. It is then downloaded again.
         // - Peers have already deleted the path, and have not kept the local version as a conflict copy.
         let is_lost = shared.recovery.is_copy() || may_be_lost(shared, path, known);
-        if is_lost || tree.at(path).is_none() && !shared.is_live_version(known) {
+        if is_lost || (tree.at(path).is_none() && !shared.is_live_version(known)) {
             // Peers receive no deletion for this path. The user may still have deleted paths below it, so check each of those separately.
             for below in shared.with_all_below(path).split_off(1) {
                 shared.todo.ensure_check(below, check);
@@ -72,13 +72,14 @@ impl<F: FileSystem> Scanner<F> {
         // A missing file may have been renamed, and its content is then being compared.
         let is_renamed = |hashing: &Hashing<F>| {
             detect_rename(shared, hashing.path(), &hashing.stamp).is_some()
-                || shared.index.has_transient_inodes() && shared.index.get(hashing.path()).is_none()
+                || (shared.index.has_transient_inodes() && shared.index.get(hashing.path()).is_none())
         };
         if self.missing.is_empty() || self.hashing.iter().any(is_renamed) {
             return Ok(());
         }
         // While files keep disappearing, wait for a limited time, so that related deletions are evaluated together.
-        let (now, since) = (shared.clock.now, *self.missing_since.get_or_insert(shared.clock.now));
+        let now = shared.clock.now;
+        let since = *self.missing_since.get_or_insert(shared.clock.now);
         let window = if self.missing.len() >= MANY_MISSING { MASS_DELETE_WINDOW } else { DELETE_WINDOW };
         if now < since + window
             && shared.todo.checks().values().any(|check| check.is_second && check.due <= now + DEBOUNCE)

@@ -18,17 +18,18 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
+use narrow::Narrow;
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
+use scanner::WATCHER_LATENCY;
+use searches::{Need, Searches};
+
 use super::rules::Editor;
 use super::timer::Timer;
 use super::todo::{Check, Writer};
 use super::{Engine, Message};
 use crate::folder::FileSystem;
 use crate::merge::{RelPath, WallTime};
-use narrow::Narrow;
-use netbelt_wire::mutant;
-use netbelt_wire::time::Time;
-use scanner::WATCHER_LATENCY;
-use searches::{Need, Searches};
 
 /// Maximum number of paths that are checked before other work can run.
 const PATHS_PER_STEP: usize = 256;
@@ -141,7 +142,7 @@ impl<F: FileSystem> Engine<F> {
     pub(super) fn next_poll_at(&self) -> Option<Time> {
         let Polling { directories, covers_all, at, searches } = &self.polling;
         let is_periodic = !self.shared.scan.scans_once() && (*covers_all || !directories.is_empty());
-        (is_periodic || self.shared.scan.scans_once() && searches.can_end_escape(self.has_round())).then_some(*at)
+        (is_periodic || (self.shared.scan.scans_once() && searches.can_end_escape(self.has_round()))).then_some(*at)
     }
 
     fn has_round(&self) -> bool {
@@ -167,7 +168,9 @@ impl<F: FileSystem> Engine<F> {
     /// Schedules a scan of the unwatched directories.
     fn poll(&mut self) {
         if self.polling.searches.end_escape(self.has_round()) {
-            self.shared.peers.values_mut().for_each(|peer| peer.barriers.read_again());
+            for peer in self.shared.peers.values_mut() {
+                peer.barriers.read_again();
+            }
         }
         if !self.polling.directories.is_empty() {
             self.polling.searches.on_poll(&self.shared);
@@ -183,7 +186,9 @@ impl<F: FileSystem> Engine<F> {
         if self.polling.covers_all {
             return self.scan_with_old_versions();
         }
-        self.polling.directories.iter().for_each(|directory| self.shared.todo.scan(now, directory.clone()));
+        for directory in &self.polling.directories {
+            self.shared.todo.scan(now, directory.clone());
+        }
     }
 
     /// Cancels the rate limits of constantly changing files, so that these files are checked immediately.
@@ -222,7 +227,9 @@ impl<F: FileSystem> Engine<F> {
             self.report_available();
             // Ask the peers to resend missing events. The engine drops received events whenever it cannot write its event log.
             let known = self.shared.journal.history().known();
-            self.shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
+            for peer in self.shared.peers.values_mut() {
+                peer.send(Message::Known(known.clone()));
+            }
         }
         let due: Vec<_> = self.shared.todo.due_checks(now).take(PATHS_PER_STEP).collect();
         let must_repeat = self.polling.searches.on_listed(&self.shared, !self.polling.directories.is_empty());
@@ -253,12 +260,14 @@ impl<F: FileSystem> Engine<F> {
         let must_search = search >= Need::NarrowSearch;
         if must_search {
             self.polling.searches.count += 1;
-            self.shared.peers.values_mut().for_each(|peer| peer.barriers.read_again());
+            for peer in self.shared.peers.values_mut() {
+                peer.barriers.read_again();
+            }
             self.poll();
             // The first search can repeat the first scan, and must find the files that this has missed.
             let is_outweighed = self.polling.searches.count > 1 && self.shared.scan.old_files().are_outweighed();
             if self.shared.scan.scans_once()
-                && (search == Need::NarrowSearch || search == Need::Search && is_outweighed)
+                && (search == Need::NarrowSearch || (search == Need::Search && is_outweighed))
             {
                 let checked = due.iter().filter_map(|(_, check)| Some(check.seen?.0));
                 let read = self.scanner.hashing.iter().map(|hashing| hashing.stamp.inode);

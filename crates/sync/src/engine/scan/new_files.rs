@@ -10,13 +10,14 @@
 
 use std::time::Duration;
 
+use netbelt_wire::mutant;
+use netbelt_wire::time::Time;
+
 use crate::engine::index::Stamp;
 use crate::engine::shared::Shared;
 use crate::engine::state::delayed_files::{Wait, age};
 use crate::folder::{FileSystem, Kind, Stat};
 use crate::merge::RelPath;
-use netbelt_wire::mutant;
-use netbelt_wire::time::Time;
 
 const TEMPORARY_NAME: Wait = Wait { quiet: Duration::from_secs(3), limit: Duration::from_secs(10) };
 const BESIDE_IGNORED: Wait = Wait { quiet: Duration::from_millis(200), limit: Duration::from_secs(2) };
@@ -58,11 +59,14 @@ impl<F: FileSystem> Shared<F> {
         let clock = self.clock;
         let age = age(clock, stamp.ctime);
         let filled = self.scan.delayed_files_mut().growth_limit(clock, path, stamp.ctime);
-        if filled.is_none() && age >= TEMPORARY_NAME.quiet || self.rules.in_force().leads_to_rules(path) {
+        if (filled.is_none() && age >= TEMPORARY_NAME.quiet) || self.rules.in_force().leads_to_rules(path) {
             return None;
         }
         filled.or_else(|| {
-            let wait = self.wait_for_rename(path).filter(|_| !mutant!("sync_temporary_file_sent"))?;
+            let wait = self.wait_for_rename(path)?;
+            if mutant!("sync_temporary_file_sent") {
+                return None;
+            }
             let met = self.scan.delayed_files_mut().meet(path, clock.now);
             Some((clock.now + wait.quiet.saturating_sub(age)).min(met + wait.limit))
         })
@@ -89,7 +93,7 @@ impl<F: FileSystem> Shared<F> {
 /// Returns true for the names that `sed -i`, `perl -i`, `mktemp` and most libraries and scripts choose.
 fn looks_temporary(name: &[u8]) -> bool {
     let is_random = |rest: &[u8]| rest.len() == 6 && rest.iter().all(u8::is_ascii_alphanumeric);
-    let lower = name.strip_suffix(b".tmpl").unwrap_or(name).to_ascii_lowercase();
+    let lower = name.trim_suffix(b".tmpl").to_ascii_lowercase();
     [&b"sed"[..], b"XX"].iter().any(|start| name.strip_prefix(*start).is_some_and(is_random))
         || lower.windows(3).any(|part| part == b"tmp")
         || lower.split(|byte| !byte.is_ascii_alphabetic()).any(|word| word == b"temp")

@@ -1,11 +1,11 @@
 //! Recognises the files and directories that the user has renamed.
 
+use netbelt_wire::mutant;
+
 use crate::engine::index::Stamp;
 use crate::engine::shared::Shared;
-
 use crate::folder::FileSystem;
 use crate::merge::{Entry, RelPath};
-use netbelt_wire::mutant;
 
 /// Detects a rename by inode. Returns the old path, the entry, and a flag that is true if the content is certainly unchanged. The flag
 /// is false if the file was indexed so soon after a write that the timestamp could hide a second write. It is also false after any change

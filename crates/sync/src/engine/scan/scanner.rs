@@ -9,6 +9,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::time::Duration;
 
+use netbelt_wire::time::Time;
 use rustix::io::Errno;
 
 use super::narrow::Narrow;
@@ -24,7 +25,6 @@ use crate::engine::todo::{BUSY_DELAY, Check, DEBOUNCE, LocalChange, Writer};
 use crate::folder::{FailedEntry, FileHasher, FileSystem, Kind, Listing, Manifest, Stat, WHOLE, is_absent};
 use crate::merge::path_map::PathMap;
 use crate::merge::{ContentId, Entry, OnDisk, PRIVATE, RelPath};
-use netbelt_wire::time::Time;
 
 /// Error message for a directory whose file system was unmounted or hidden by another mount.
 const NO_DISK: &str = "it is on another file system than before, and its files are missing, so it is not synchronised until they are \
@@ -129,7 +129,9 @@ impl<F: FileSystem> Scanner<F> {
     ) {
         shared.pass_on_dormant(path);
         if !on_disk.entry.is_directory() {
-            shared.with_all_below(path).into_iter().skip(1).for_each(|below| shared.fetch_again(below));
+            for below in shared.with_all_below(path).into_iter().skip(1) {
+                shared.fetch_again(below);
+            }
         }
         shared.index.record_change(path.clone(), IndexEntry::changed(on_disk, Some(stamp), is_racy));
         shared.todo.wake(path); // the user may have supplied the content that it waits for
@@ -209,7 +211,8 @@ impl<F: FileSystem> Scanner<F> {
         if let Some(old) = old.clone() {
             shared.todo.set_check(old, Check { is_second, ..check });
         }
-        let (mut listed, mut bad) = (PathMap::default(), None);
+        let mut listed = PathMap::default();
+        let mut bad = None;
         for (name, stat) in names.iter().filter(|(name, _)| !directory.is_root() || **name != *PRIVATE) {
             match directory.join(name) {
                 Ok(path) => {
@@ -256,7 +259,11 @@ impl<F: FileSystem> Scanner<F> {
         let missing = Vec::from_iter(missing.cloned());
         match &mut self.narrow {
             Some(narrow) => narrow.missing.extend(missing),
-            None => missing.into_iter().for_each(|path| shared.todo.ensure_check(path, missed)),
+            None => {
+                for path in missing {
+                    shared.todo.ensure_check(path, missed);
+                }
+            }
         }
         Ok(())
     }
@@ -394,7 +401,9 @@ impl<F: FileSystem> Scanner<F> {
     }
 
     fn check_file(&mut self, shared: &mut Shared<F>, path: &RelPath, stat: &Stat, check: Check) -> io::Result<()> {
-        let (now, wall, stamp) = (shared.clock.now, shared.clock.wall, Stamp::of(stat));
+        let now = shared.clock.now;
+        let wall = shared.clock.wall;
+        let stamp = Stamp::of(stat);
         shared.scan.old_files_mut().note(&shared.index, path, stat);
         let check = Check { seen: Some((stamp.inode, stamp.mtime)), ..check };
         // A listing can meet a file again that is not indexed yet. Without a report of a write, there is no writer to wait for.
@@ -437,7 +446,7 @@ impl<F: FileSystem> Scanner<F> {
         if let Some(next) = next.filter(|next| *next > now && !is_renamed) {
             let writer =
                 if check.writer == Writer::Closed(None) { Writer::Closed(Some(stamp.ctime)) } else { check.writer };
-            let deadline = check.deadline.filter(|_| !rest.is_zero());
+            let deadline = if !rest.is_zero() { check.deadline } else { None };
             self.check_later(shared, path.clone(), next.since(now), Check { writer, deadline, ..check });
             return Ok(());
         }
@@ -486,8 +495,8 @@ impl<F: FileSystem> Scanner<F> {
             && known.on_disk.entry.is_alike(&entry)
         {
             let is_touched = known.stamp.map_or(known.on_disk.entry != entry, |before| {
-                before.mode != stamp.mode && !matches!(entry, Entry::Symlink { .. })
-                    || before.mtime != stamp.mtime && matches!(entry, Entry::File { .. })
+                (before.mode != stamp.mode && !matches!(entry, Entry::Symlink { .. }))
+                    || (before.mtime != stamp.mtime && matches!(entry, Entry::File { .. }))
             });
             // The content is unchanged. Only update the index, and publish nothing, in two cases: the permissions and mtime are unchanged
             // too, or a peer's change is about to replace or delete the file.
@@ -536,7 +545,9 @@ impl<F: FileSystem> Scanner<F> {
             let is_lost =
                 |below: &RelPath| is_apart || shared.index.get(below).is_some_and(|it| may_be_lost(shared, below, it));
             let (lost, deleted): (BTreeSet<_>, _) = shared.with_all_below(path).into_iter().skip(1).partition(is_lost);
-            lost.into_iter().for_each(|below| shared.fetch_again(below));
+            for below in lost {
+                shared.fetch_again(below);
+            }
             if !shared.delete(deleted) {
                 shared.scan.guard_mut().hold([path.clone()]);
                 return;
@@ -566,14 +577,18 @@ impl<F: FileSystem> Scanner<F> {
             && now.is_some_and(|now| {
                 now.inode == stamp.inode && (stamp.size + 1..=stamp.size + stamp.size / 16 + WHOLE).contains(&now.size)
             });
-        if let Some(manifest) = manifest.as_ref().filter(|_| grows_slowly && first_pass.is_none()) {
-            let (hasher, first_pass) = (FileHasher::new(stamp.size, manifest), Some(manifest.content()));
+        if grows_slowly
+            && first_pass.is_none()
+            && let Some(manifest) = manifest.as_ref()
+        {
+            let hasher = FileHasher::new(stamp.size, manifest);
+            let first_pass = Some(manifest.content());
             let file = self.hashing.is_empty().then_some(file);
             self.hashing.push_back(Hashing { path, file, hasher, stamp, check, first_pass });
             return Ok(());
         }
         let is_stable =
-            |manifest: &Manifest| now == Some(stamp) || grows_slowly && first_pass == Some(manifest.content());
+            |manifest: &Manifest| now == Some(stamp) || (grows_slowly && first_pass == Some(manifest.content()));
         let Some(manifest) = manifest.filter(is_stable) else {
             if check.tries == 1 {
                 shared.notices.push_back(Notice::Busy { path: path.clone() });

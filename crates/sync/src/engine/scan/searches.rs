@@ -6,12 +6,13 @@
 
 use std::collections::BTreeSet;
 
+use netbelt_wire::mutant;
+
 use crate::engine::clock::TIMESTAMP_GRANULARITY;
 use crate::engine::shared::Shared;
 use crate::engine::todo::Check;
 use crate::folder::{FileSystem, Kind, Stat};
 use crate::merge::{Entry, RelPath, WallTime};
-use netbelt_wire::mutant;
 
 /// A ctime can be this far behind the clock, in nanoseconds, unless the file system stores whole seconds.
 const KERNEL_TICK: i64 = 20_000_000;
@@ -147,7 +148,9 @@ impl Searches {
     }
 
     pub(super) fn restart(&mut self) {
-        (self.count, self.has_warned, self.escaped) = (0, false, None);
+        self.count = 0;
+        self.has_warned = false;
+        self.escaped = None;
         self.budgets = Budgets::FULL;
         self.old.clear();
         self.replaced.clear();

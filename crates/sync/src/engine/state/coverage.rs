@@ -2,14 +2,15 @@
 //!
 //! Such a flush also forces the data of all other programs to the disk, so a first scan must not repeat it for each batch of old files.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeMap;
 use std::sync::MutexGuard;
 use std::time::Duration;
 
+use netbelt_os::lock::Mutex;
+use netbelt_wire::mutant;
+
 use crate::engine::clock::{Clock, TIMESTAMP_GRANULARITY};
 use crate::merge::WallTime;
-use netbelt_wire::mutant;
 
 /// The clock could be set back and forth unseen while the engine sleeps, so a flush counts only for this time.
 const LIFETIME: Duration = Duration::from_secs(60);
@@ -56,7 +57,8 @@ mod tests {
 
     #[test]
     fn large_file_is_covered_only_if_its_last_write_must_have_ended() {
-        let (coverage, second) = (Coverage::default(), 1_000_000_000);
+        let coverage = Coverage::default();
+        let second = 1_000_000_000;
         coverage.on_flushed(1, Clock { wall: WallTime(100_000 * second), ..Clock::default() });
         let covers = |age: i64, size| coverage.covers(1, WallTime((100_000 - age) * second), size);
         assert_eq!(

@@ -5,11 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use netbelt_wire::time::Time;
+
 use crate::engine::clock::Clock;
 use crate::engine::todo::Todo;
 use crate::folder::{FileSystem, Stat};
 use crate::merge::{RelPath, WallTime};
-use netbelt_wire::time::Time;
 
 /// A wait for something to stop changing.
 #[derive(Clone, Copy)]

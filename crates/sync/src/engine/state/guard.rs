@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::merge::RelPath;
 use netbelt_wire::mutant;
 use netbelt_wire::time::Time;
+
+use crate::merge::RelPath;
 
 /// Minimum number of files in a mass deletion.
 const MIN_MASS_DELETION: usize = 10;
@@ -110,7 +111,7 @@ impl Guard {
         self.file_counts.retain(|(at, _)| now < *at + WINDOW);
         let most = self.file_counts.iter().map(|(_, files)| *files).fold(files, usize::max);
         let fewer = most + lost.len() - files;
-        if !lost.is_empty() && is_mass(fewer, most) || was_held { self.judge_mass(lost) } else { Verdict::Delete }
+        if (!lost.is_empty() && is_mass(fewer, most)) || was_held { self.judge_mass(lost) } else { Verdict::Delete }
     }
 
     fn judge_mass(&mut self, lost: &BTreeSet<RelPath>) -> Verdict {

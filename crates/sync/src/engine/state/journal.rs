@@ -4,11 +4,11 @@ use std::io;
 
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
+use netbelt_wire::mutant;
 
 use crate::engine::log::Log;
 use crate::folder::FileSystem;
 use crate::merge::{Added, Author, Batch, Change, DeviceId, Event, EventId, History, Recall, RelPath, Tree, WallTime};
-use netbelt_wire::mutant;
 
 pub(in crate::engine) struct Journal<F: FileSystem> {
     key: SigningKey,

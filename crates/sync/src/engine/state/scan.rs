@@ -1,5 +1,7 @@
 //! What the engine remembers from one scan to the next, apart from the index.
 
+use netbelt_wire::mutant;
+
 use super::delayed_files::DelayedFiles;
 use super::guard::Guard;
 use super::modes::Modes;
@@ -7,7 +9,6 @@ use super::old_files::OldFiles;
 use crate::engine::clock::Clock;
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
-use netbelt_wire::mutant;
 
 pub(in crate::engine) struct ScanState {
     delayed_files: DelayedFiles,

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
+use netbelt_wire::time::Time;
+
 use crate::folder::{FileSystem, Item, reserve};
 use crate::merge::RelPath;
-use netbelt_wire::time::Time;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A peer that keeps writing never reports the end of its scan.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use netbelt_sim::trace::Keep;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
@@ -9,7 +10,6 @@ use super::{KEEP_NOTHING, LONG, SHORT, files};
 use crate::folder::FileSystem;
 use crate::sim::disk::Quirks;
 use crate::sim::net::{Net, id, path};
-use netbelt_sim::trace::Keep;
 
 const COMPOSED: &str = "\u{e4}";
 const DECOMPOSED: &str = "a\u{308}";
@@ -18,7 +18,9 @@ fn with_apfs(folds_case: bool, first: &[(&str, &str)]) -> Net {
     let mut net = Net::with_disks(vec![Quirks::default(), Quirks { folds_case, ..Quirks::default() }], Keep::Nothing);
     net.stop(1, true);
     net.peers[1].disk.imitate_apfs();
-    first.iter().for_each(|(at, text)| net.save(0, at, text));
+    for (at, text) in first {
+        net.save(0, at, text);
+    }
     net.start_and_sync(1, LONG);
     net
 }
@@ -64,7 +66,8 @@ fn colliding_names_of_two_peers_are_reported_and_both_kept() {
         net.run(LONG);
         assert_eq!(net.tree(0), files(&[(theirs, "theirs"), (ours, "ours")]));
         assert_eq!(net.tree(1), files(&[(ours, "ours")]));
-        let (troubles, reason) = (net.troubles(), format!("distinguish its name from {}", path(ours)));
+        let troubles = net.troubles();
+        let reason = format!("distinguish its name from {}", path(ours));
         assert!(troubles.iter().any(|(why, _)| why.contains(&reason)), "{troubles:?}");
         assert_at_rest(&mut net);
         net.rename(0, theirs, "other");
@@ -112,7 +115,9 @@ fn each_late_write_replaces_the_one_before_despite_restart_and_clean_up() {
 fn files_are_durable_without_full_flush_of_each() {
     for seed in 0..4 {
         let mut net = with_apfs(true, &[]);
-        (0..20).for_each(|number| net.save(0, &format!("d/{}/{number}", number % 7), &format!("text {number}")));
+        for number in 0..20 {
+            net.save(0, &format!("d/{}/{number}", number % 7), &format!("text {number}"));
+        }
         let expected = net.tree(0);
         assert!(net.run_until(LONG, |net| net.tree(1) == expected && net.engine(0).is_in_step(id(1))));
         net.cut_power(1, &mut ChaCha8Rng::seed_from_u64(seed));

@@ -31,10 +31,14 @@ struct Busy {
 impl Busy {
     fn new(logs: &[(usize, &'static str)]) -> Self {
         let mut net = Net::new(2);
-        logs.iter().for_each(|(peer, log)| net.save(*peer, log, "start\n"));
+        for (peer, log) in logs {
+            net.save(*peer, log, "start\n");
+        }
         net.run(LONG);
         net.cut(0, 1);
-        (0..2).for_each(|peer| net.engine_mut(peer).join(id(1 - peer)));
+        for peer in 0..2 {
+            net.engine_mut(peer).join(id(1 - peer));
+        }
         let queues = Default::default();
         let mut busy = Self {
             net,
@@ -54,15 +58,20 @@ impl Busy {
 
     fn run_until(&mut self, ticks: usize, mut holds: impl FnMut(&mut Net) -> bool) -> bool {
         (0..ticks).any(|_| {
-            self.logs.iter().for_each(|(peer, log)| self.net.append_unclosed(*peer, &path(log), b"line\n").unwrap());
+            for (peer, log) in &self.logs {
+                self.net.append_unclosed(*peer, &path(log), b"line\n").unwrap();
+            }
             self.net.run(TICK);
-            (0..2).for_each(|from| self.transmit(from));
+            for from in 0..2 {
+                self.transmit(from);
+            }
             holds(&mut self.net)
         })
     }
 
     fn transmit(&mut self, from: usize) {
-        let (queue, mut budget) = (&mut self.queues[from], self.bytes_per_tick);
+        let queue = &mut self.queues[from];
+        let mut budget = self.bytes_per_tick;
         loop {
             while queue.len() < self.buffer
                 && let Some(packet) = self.net.engine_mut(from).next_packet(id(1 - from)).unwrap()
@@ -123,7 +132,8 @@ fn wait_ends_when_the_earlier_writes_have_arrived() {
 fn wait_covers_a_long_queue_of_events_and_a_change_without_report() {
     for author in 0..2 {
         let mut busy = Busy::new(&[(0, "a"), (1, "b")]);
-        (busy.bytes_per_tick, busy.buffer) = (300, 1);
+        busy.bytes_per_tick = 300;
+        busy.buffer = 1;
         for number in 0..20 {
             busy.net.save(author, &number.to_string(), &format!("text {number}"));
             busy.net.run(Duration::ZERO);
@@ -205,7 +215,8 @@ fn file_that_changes_before_each_download_fails_the_barrier_and_is_named() {
 
 #[test]
 fn restore_waits_only_for_the_earlier_changes() {
-    let (mut busy, mut earlier) = (Busy::new(&[(0, "a"), (0, "b")]), EarlierChanges::default());
+    let mut busy = Busy::new(&[(0, "a"), (0, "b")]);
+    let mut earlier = EarlierChanges::default();
     let size = busy.net.peers[0].disk.contents(&path("a")).len() as u64;
     assert!(busy.run_until(10, |net| net.engine_mut(0).has_looked_at(&mut earlier)));
     let published = &busy.net.engine(0).history().tree().at(&path("a")).unwrap().entry;

@@ -20,7 +20,9 @@ fn save_many(net: &mut Net, directory: &str, count: usize) {
     for name in (0..count).map(|number| format!("{directory}/{number}")) {
         disk.write_at(&disk.create(&path(&name)).unwrap(), name.as_bytes(), 0).unwrap();
     }
-    net.peers[0].engine.iter_mut().for_each(|engine| engine.touch(path(directory), true));
+    if let Some(engine) = &mut net.peers[0].engine {
+        engine.touch(path(directory), true);
+    }
 }
 
 /// Returns two peers, of which the first has just flushed its whole disk. That has the ignored directory `hidden`.
@@ -53,9 +55,12 @@ fn assert_durable_when_published(change: impl Fn(&mut Net)) {
 fn first_scan_of_old_files_flushes_the_disk_once() {
     let mut net = Net::new(1);
     net.stop(0, true);
-    (0..3).for_each(|number| save_many(&mut net, &format!("d{number}"), PUBLISH_THRESHOLD));
+    for number in 0..3 {
+        save_many(&mut net, &format!("d{number}"), PUBLISH_THRESHOLD);
+    }
     net.advance_time(PAUSE);
-    let (expected, before) = (net.tree(0), net.peers[0].disk.whole_flushes());
+    let expected = net.tree(0);
+    let before = net.peers[0].disk.whole_flushes();
     net.start(0);
     net.run(LONG);
     assert_eq!((net.engine(0).history().count(), net.peers[0].disk.whole_flushes() - before), (3003, 1));

@@ -47,7 +47,9 @@ fn excess_costs_no_old_version_and_its_removal_arrives() {
 #[test]
 fn old_versions_stay_if_the_batch_would_not_fit() {
     let mut net = backup(0);
-    (0..30).for_each(|number| net.save(0, &number.to_string(), "text"));
+    for number in 0..30 {
+        net.save(0, &number.to_string(), "text");
+    }
     net.run(LONG);
     assert!(has_monday(&net));
 }

@@ -74,7 +74,8 @@ fn only_a_real_change_outlasts_the_deletion_of_the_repository() {
 #[test]
 fn review_adds_missing_notes_and_removes_outdated_ones() {
     let mut net = apart();
-    let (disk, notes) = (net.peers[1].disk.editor(), RelPath::private("git"));
+    let disk = net.peers[1].disk.editor();
+    let notes = RelPath::private("git");
     let name = String::from_utf8(disk.names(&notes).unwrap()[0].to_vec()).unwrap();
     disk.remove_file(&RelPath::private(&format!("git/{name}"))).unwrap();
     net.engine_mut(1).review_git_indexes();

@@ -153,9 +153,13 @@ fn no_deletion_from_before_a_wait_or_a_status_is_postponed() {
         let mut net = net_after_a_search();
         // More than the engine checks between its searches.
         let names: Vec<_> = (0..800).map(|number| format!("m/many{number}")).collect();
-        names.iter().for_each(|name| net.save(0, name, ""));
+        for name in &names {
+            net.save(0, name, "");
+        }
         net.run(LONG);
-        names.iter().for_each(|name| net.peers[0].disk.editor().remove_file(&path(name)).unwrap());
+        for name in &names {
+            net.peers[0].disk.editor().remove_file(&path(name)).unwrap();
+        }
         call(&mut net);
         net.run(SHORT);
         assert!(net.tree(1).keys().all(|name| !name.contains("many")));
@@ -180,7 +184,8 @@ fn file_that_moves_before_it_is_sent_gets_the_remaining_searches() {
 
 /// Disconnects the peers, and moves an old file until the first peer reports it. Returns its last path.
 fn move_until_reported(net: &mut Net, bytes: &[u8]) -> RelPath {
-    let (disk, mut at) = (net.peers[0].disk.editor(), path("m/old"));
+    let disk = net.peers[0].disk.editor();
+    let mut at = path("m/old");
     net.cut(0, 1);
     net.save_bytes(0, &at, bytes).and_then(|()| disk.set_mtime(&at, WallTime(0))).unwrap();
     net.run(SHORT);
@@ -235,7 +240,8 @@ fn begin_unwatched(net: &mut Net) {
 #[test]
 fn short_lived_files_are_not_reported_after_an_old_file_was_deleted() {
     let mut net = Net::with_files(2, &[("d/0", "old")], LONG);
-    (net.is_watched, net.bytes_per_second) = (false, Some(50_000));
+    net.is_watched = false;
+    net.bytes_per_second = Some(50_000);
     net.save_bytes(0, &path("big"), &random("big", 500_000)).unwrap();
     begin_unwatched(&mut net);
     net.engine_mut(0).ask_to_scan(id(1));
@@ -256,7 +262,8 @@ fn stored_file_that_escapes_three_scans_is_found_however_slow_they_are() {
     for step in [31, 131].map(Duration::from_millis) {
         let mut net = Net::with_files(2, &[("a/1", "1"), ("m/2", "2"), ("z/3", "3"), ("z/f", "moves")], LONG);
         begin_unwatched(&mut net);
-        let (disk, mut at) = (net.peers[0].disk.editor(), path("z/f"));
+        let disk = net.peers[0].disk.editor();
+        let mut at = path("z/f");
         for (number, to) in ["a", "z", "a", "z", "a"].into_iter().enumerate() {
             // The file leaves its directory just before that is listed.
             let has_begun = net.now;
@@ -281,7 +288,9 @@ fn stored_file_that_escapes_three_scans_is_found_however_slow_they_are() {
 fn repeated_searches_pass_no_more_of_a_running_deletion_to_the_peer() {
     let mut net = Net::with_files(2, &[("a/1", "1"), ("z/3", "3")], LONG);
     let names = Vec::from_iter((0..40).map(|number| format!("m/{number}")));
-    names.iter().for_each(|name| net.save(0, name, name));
+    for name in &names {
+        net.save(0, name, name);
+    }
     net.run(LONG);
     begin_unwatched(&mut net);
     for name in &names {
@@ -297,7 +306,8 @@ fn repeated_searches_pass_no_more_of_a_running_deletion_to_the_peer() {
 #[test]
 fn deletions_of_unsent_old_files_use_up_no_search() {
     let mut net = net_after_a_search();
-    let (disk, files) = (net.peers[0].disk.editor(), Vec::from_iter((0..12).map(|at| path(&format!("m/old{at}")))));
+    let disk = net.peers[0].disk.editor();
+    let files = Vec::from_iter((0..12).map(|at| path(&format!("m/old{at}"))));
     net.cut(0, 1);
     for file in &files {
         net.save_bytes(0, file, file.as_bytes()).and_then(|()| disk.set_mtime(file, WallTime(0))).unwrap();
@@ -316,7 +326,8 @@ fn deletions_of_unsent_old_files_use_up_no_search() {
 #[test]
 fn path_that_returns_and_vanishes_again_needs_two_new_checks() {
     let mut net = Net::with_files(2, &[("d/a", "1"), ("other", "2")], LONG);
-    let (disk, moment) = (net.peers[0].disk.editor(), Duration::from_millis(200));
+    let disk = net.peers[0].disk.editor();
+    let moment = Duration::from_millis(200);
     disk.rename_new(&path("d"), &path("e")).unwrap();
     net.engine_mut(0).touch(path("d"), true);
     net.run(moment);

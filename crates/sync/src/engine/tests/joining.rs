@@ -13,7 +13,9 @@ fn joining(peers: usize) -> Net {
     let mut net = Net::new(peers);
     net.stop(1, true);
     for directory in 0..3 {
-        (10..30).for_each(|file| net.save(0, &format!("{directory}/{file}"), &format!("file {directory}, {file}")));
+        for file in 10..30 {
+            net.save(0, &format!("{directory}/{file}"), &format!("file {directory}, {file}"));
+        }
         net.run(SHORT);
     }
     net.start(1);
@@ -69,12 +71,16 @@ fn only_empty_directory_installs_before_its_peer_has_scanned() {
         let mut net = Net::new(2);
         net.stop(1, true);
         net.save(0, "theirs", "text");
-        (0..own_files).for_each(|_| net.save(1, "ours", "secret"));
+        for _ in 0..own_files {
+            net.save(1, "ours", "secret");
+        }
         net.run(SHORT);
         net.start(1);
         net.cut(0, 1);
         net.engine_mut(1).expect_peer();
-        (0..2).for_each(|peer| net.engine_mut(peer).join(id(1 - peer)));
+        for peer in 0..2 {
+            net.engine_mut(peer).join(id(1 - peer));
+        }
         for from in [0, 1].repeat(5) {
             net.run(SHORT / 10);
             while let Some(packet) = net.engine_mut(from).next_packet(id(1 - from)).unwrap() {

@@ -5,12 +5,11 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
+use super::{LONG, SHORT, files};
 use crate::engine::Message;
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
 use crate::sim::net::{Net, id, path};
-
-use super::{LONG, SHORT, files};
 
 /// Creates a conflict that peer 0 loses. Returns after peer 0 has written the winning version, but before it saves its index.
 fn lost_a_conflict() -> Net {
@@ -99,7 +98,9 @@ fn conflict_copy_survives_if_file_is_edited_after_crash() {
 fn renamed_conflict_copy_survives_crash() {
     for connect_after in (0..30).map(|number| 20 * number) {
         let mut net = Net::new(3);
-        (1..3).for_each(|other| net.cut(0, other));
+        for other in 1..3 {
+            net.cut(0, other);
+        }
         net.save(0, "a", "zero");
         net.save(1, "a", "one");
         assert!(net.run_until(LONG, |net| net.tree(2).contains_key("a") && net.has_published(0)));
@@ -144,7 +145,9 @@ fn crash_does_not_undo_deletion_by_another_peer() {
         let numbers = (0..60_000).map(|number: u32| number.to_string()).collect::<String>();
         let text = |what: &str| if is_large { format!("{numbers}{what}") } else { what.to_owned() };
         let mut net = Net::with_files(3, &[("a", &text("old"))], LONG);
-        (1..3).for_each(|other| net.cut(0, other));
+        for other in 1..3 {
+            net.cut(0, other);
+        }
         net.save(1, "a", &text("new"));
         net.run(SHORT);
         net.cut(1, 2);
@@ -412,7 +415,8 @@ fn peers_do_not_loop_if_chunk_list_is_lost_in_skipped_directory() {
     for skip in [unreadable, paused] {
         let mut net = Net::new(2);
         net.cut(0, 1);
-        let (alone, twin) = ("text".repeat(20_000), "twin".repeat(20_000));
+        let alone = "text".repeat(20_000);
+        let twin = "twin".repeat(20_000);
         for (name, text) in [("d/alone", &alone), ("d/twin", &twin), ("twin", &twin)] {
             net.save(0, name, text);
         }
@@ -434,9 +438,13 @@ fn peers_do_not_loop_if_chunk_list_of_a_held_deletion_is_lost() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "0", &"text".repeat(20_000));
-    (1..12).for_each(|number| net.save(0, &number.to_string(), &format!("text {number}")));
+    for number in 1..12 {
+        net.save(0, &number.to_string(), &format!("text {number}"));
+    }
     net.run(LONG);
-    (0..12).for_each(|number| net.remove(0, &number.to_string()));
+    for number in 0..12 {
+        net.remove(0, &number.to_string());
+    }
     net.run(LONG);
     assert_eq!(net.engine(0).doubtful_deletes(), Some(12));
     lose_chunk_lists(&net);

@@ -11,8 +11,12 @@ use crate::sim::net::{Net, path};
 
 fn net_with_files(directory: &str, others: &[&str]) -> Net {
     let mut net = Net::new(2);
-    (0..300).for_each(|number| net.save(0, &format!("{directory}/{number}"), &format!("text {number}")));
-    others.iter().for_each(|at| net.save(0, at, at));
+    for number in 0..300 {
+        net.save(0, &format!("{directory}/{number}"), &format!("text {number}"));
+    }
+    for at in others {
+        net.save(0, at, at);
+    }
     net.run(LONG);
     net
 }
@@ -31,7 +35,9 @@ fn deleted_build_directory_needs_no_confirmation() {
 fn moved_content_needs_no_confirmation_even_without_old_versions() {
     let mut net = net_with_files("src", &[]);
     net.engine_mut(1).keep_old_versions(KEEP_NOTHING);
-    (0..300).for_each(|number| net.save(0, &format!("lib/{number}"), &format!("text {number}")));
+    for number in 0..300 {
+        net.save(0, &format!("lib/{number}"), &format!("text {number}"));
+    }
     net.run(SHORT);
     net.remove(0, "src");
     net.run(SHORT);
@@ -46,7 +52,9 @@ fn directory_with_only_hidden_files_left_is_held_unless_guard_is_off() {
         if is_off {
             net.engine_mut(0).turn_guard_off();
         }
-        (0..300).for_each(|number| net.remove(0, &format!("d/{number}")));
+        for number in 0..300 {
+            net.remove(0, &format!("d/{number}"));
+        }
         net.run(SHORT);
         assert_eq!(net.tree(1).len(), if is_off { 4 } else { 304 });
     }
@@ -90,20 +98,24 @@ fn equal_trees_keep_original_dates_and_modes_at_first_meeting() {
     const THEN: WallTime = WallTime(1_000_000_000_000_000_000);
     for has_published in [false, true] {
         let mut net = Net::new(3);
-        (0..3).for_each(|peer| net.stop(peer, true));
-        (0..3).for_each(|peer| net.save(peer, "d/a", "text"));
+        for peer in 0..3 {
+            net.stop(peer, true);
+        }
+        for peer in 0..3 {
+            net.save(peer, "d/a", "text");
+        }
         let original = net.peers[2].disk.editor();
         original.set_mtime(&path("d/a"), THEN).unwrap();
         original.set_mode(&path("d/a"), 0o600).unwrap();
         original.set_mode(&path("d"), 0o700).unwrap();
         net.peers[1].disk.editor().set_mtime(&path("d/a"), WallTime(THEN.0 * 3 / 2)).unwrap();
-        [2, 1, 0].into_iter().for_each(|peer| {
+        for peer in [2, 1, 0] {
             net.start(peer);
             if peer == 2 && !has_published {
                 net.peers[2].sleeps_until = net.now + 4 * SHORT;
             }
             net.run(SHORT);
-        });
+        }
         net.connect_all();
         net.run(LONG);
         let attributes = |net: &Net, peer: usize| {
@@ -128,7 +140,9 @@ fn repeated_builds_are_not_held_by_peer_that_can_keep_each_of_them() {
         net.remove(0, "target");
         net.run(SHORT);
         assert_eq!(net.agreed().len(), 1, "{build}");
-        (0..300).for_each(|number| net.save(0, &format!("target/{number}"), &format!("{build} {number}")));
+        for number in 0..300 {
+            net.save(0, &format!("target/{number}"), &format!("{build} {number}"));
+        }
         net.run(4 * LONG);
     }
 }

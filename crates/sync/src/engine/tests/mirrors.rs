@@ -24,7 +24,8 @@ fn reverted(net: &Net) -> Vec<String> {
 fn local_changes_of_mirror_go_to_old_versions_and_never_travel() {
     let first = [("edited", "1"), ("deleted", "2"), ("moved", "3"), ("mode", "4"), ("d/a", "5"), ("file", "6")];
     let mut net = Net::with_files(2, &first, SHORT);
-    let (expected, events) = (net.agreed(), net.engine(0).history().count());
+    let expected = net.agreed();
+    let events = net.engine(0).history().count();
     net.engine_mut(1).receive_only();
     net.save(1, "edited", "edit");
     net.save(1, "new/a", "new");
@@ -48,9 +49,11 @@ fn mirror_keeps_its_files_until_it_has_met_a_peer() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.engine_mut(1).receive_only();
-    [(0, "same", "1"), (0, "other", "theirs"), (1, "same", "1"), (1, "other", "ours"), (1, "extra", "x")]
-        .into_iter()
-        .for_each(|(peer, at, text)| net.save(peer, at, text));
+    for (peer, at, text) in
+        [(0, "same", "1"), (0, "other", "theirs"), (1, "same", "1"), (1, "other", "ours"), (1, "extra", "x")]
+    {
+        net.save(peer, at, text);
+    }
     net.run(LONG);
     assert_eq!(net.tree(1).len(), 3);
     net.connect(0, 1);
@@ -64,7 +67,9 @@ fn mirror_keeps_its_files_until_it_has_met_a_peer() {
 fn emptied_mirror_is_filled_again_without_confirmation() {
     let mut net = Net::new(2);
     net.engine_mut(1).receive_only();
-    (0..12).for_each(|number| net.save(0, &format!("d/{number}"), &format!("text {number}")));
+    for number in 0..12 {
+        net.save(0, &format!("d/{number}"), &format!("text {number}"));
+    }
     net.run(SHORT);
     net.remove(1, "d");
     net.run(LONG);
@@ -80,7 +85,9 @@ fn mirror_follows_peer_that_is_never_idle() {
     net.save(1, "extra", "x");
     net.save(1, "gone", "edit");
     net.save(1, "d/extra", "y");
-    ["gone", "d"].into_iter().for_each(|at| net.remove(0, at));
+    for at in ["gone", "d"] {
+        net.remove(0, at);
+    }
     net.save(0, "b", "2");
     for tick in 0..50 {
         net.append_unclosed(0, &path("log"), b".").unwrap();
@@ -107,7 +114,9 @@ fn mirror_follows_peer_that_is_never_idle() {
 fn mirror_needs_confirmation_to_remove_most_of_its_own_files() {
     let mut net = Net::new(2);
     net.engine_mut(1).receive_only();
-    (0..12).for_each(|number| net.save(1, &number.to_string(), &format!("text {number}")));
+    for number in 0..12 {
+        net.save(1, &number.to_string(), &format!("text {number}"));
+    }
     net.run(LONG);
     assert_eq!((net.tree(1).len(), net.engine(1).doubtful_deletes()), (12, Some(12)));
     net.engine_mut(1).allow_held(12);
@@ -120,7 +129,9 @@ fn mirror_keeps_its_own_rules_and_what_they_ignore() {
     let mut net = Net::with_files(2, &[("a", "1")], SHORT);
     net.engine_mut(1).receive_only();
     let own = [(".syncignore", ".env\n"), (".env", "secret")];
-    own.into_iter().for_each(|(at, text)| net.save(1, at, text));
+    for (at, text) in own {
+        net.save(1, at, text);
+    }
     net.run(3 * LONG);
     assert_eq!([0, 1].map(|peer| net.tree(peer)), [files(&[("a", "1")]), files(&[own[0], own[1], ("a", "1")])]);
     assert!(net.engine(1).is_in_step(id(0)));
@@ -135,7 +146,9 @@ fn clean_up_drops_repeated_and_removed_versions_from_reverted_list() {
         net.run(LONG);
     }
     let lines = [None, Some(100 * LONG), Some(SHORT)].map(|age| {
-        age.into_iter().for_each(|age| net.engine_mut(1).clean(Keep { age, bytes: u64::MAX }, false));
+        if let Some(age) = age {
+            net.engine_mut(1).clean(Keep { age, bytes: u64::MAX }, false);
+        }
         net.run(SHORT);
         net.peers[1].disk.contents(&RelPath::private("reverted.jsonl")).split_inclusive(|byte| *byte == b'\n').count()
     });
@@ -151,7 +164,7 @@ fn size_limit_spares_reverted_version_for_a_day() {
     net.save(0, "a", "2");
     net.run(LONG);
     net.save(1, "a", "only copy");
-    let lines = [LONG, Duration::from_secs(24 * 3600)].map(|time| {
+    let lines = [LONG, Duration::from_hours(24)].map(|time| {
         net.run(time);
         net.engine_mut(1).clean_now().unwrap();
         String::from_utf8(net.peers[1].disk.contents(&RelPath::private("reverted.jsonl"))).unwrap().lines().count()

@@ -53,7 +53,9 @@ impl Net {
     /// Creates `count` connected peers, saves `files` on peer 0, and runs for `time`.
     fn with_files(count: usize, files: &[(&str, &str)], time: Duration) -> Self {
         let mut net = Self::new(count);
-        files.iter().for_each(|(at, text)| net.save(0, at, text));
+        for (at, text) in files {
+            net.save(0, at, text);
+        }
         net.run(time);
         net
     }
@@ -62,7 +64,9 @@ impl Net {
     fn diverged(files: [(&str, &str); 2]) -> Self {
         let mut net = Self::new(2);
         net.cut(0, 1);
-        (0..).zip(files).for_each(|(peer, (at, text))| net.save(peer, at, text));
+        for (peer, (at, text)) in (0..).zip(files) {
+            net.save(peer, at, text);
+        }
         net.run(SHORT);
         net
     }
@@ -83,12 +87,15 @@ impl Net {
     }
 
     fn isolate(&mut self, peer: usize) {
-        (0..self.peers.len()).for_each(|other| self.cut(other, peer));
+        for other in 0..self.peers.len() {
+            self.cut(other, peer);
+        }
     }
 
     /// Asks `peer` to restore the version that `name` had before its last change.
     fn restore_previous(&mut self, peer: usize, name: &str) {
-        let (engine, at) = (self.engine_mut(peer), path(name));
+        let engine = self.engine_mut(peer);
+        let at = path(name);
         engine.whole_history().unwrap();
         let past = engine.history().past(engine.history().before_last_change(&at).unwrap()).unwrap();
         engine.restore(at.clone(), past.at(&at).unwrap().entry.clone()).unwrap();

@@ -113,7 +113,9 @@ fn save_during_rename_is_kept() {
 #[ignore = "slow"]
 fn rename_over_several_batches_is_one_step_without_debounce() {
     let mut net = Net::new(2);
-    (0..1200).for_each(|number| net.save(0, &format!("d/{}/{number}", number / 100), ""));
+    for number in 0..1200 {
+        net.save(0, &format!("d/{}/{number}", number / 100), "");
+    }
     net.run(LONG);
     net.engine_mut(0).scan_all(); // so that no file must be read again
     net.run(LONG);
@@ -127,7 +129,9 @@ fn rename_over_several_batches_is_one_step_without_debounce() {
 #[test]
 fn endless_moves_do_not_block_other_files() {
     let mut net = Net::new(2);
-    (0..20).for_each(|number| net.save(0, &format!("d/{number}"), &number.to_string()));
+    for number in 0..20 {
+        net.save(0, &format!("d/{number}"), &number.to_string());
+    }
     net.run(LONG);
     for number in 0..14 {
         net.save(0, &format!("to{number}/other"), "text");
@@ -141,7 +145,9 @@ fn endless_moves_do_not_block_other_files() {
 #[ignore = "slow"]
 fn wait_for_renamed_directory_grows_with_its_files() {
     let mut net = Net::new(2);
-    (0..2400).for_each(|number| net.save(0, &format!("d/{}/{number}", number / 300), ""));
+    for number in 0..2400 {
+        net.save(0, &format!("d/{}/{number}", number / 300), "");
+    }
     net.run(LONG);
     let inode = |net: &Net, name| net.peers[1].disk.editor().stat(&path(name)).unwrap().inode;
     let before = inode(&net, "d");
@@ -157,14 +163,17 @@ fn renamed_file_is_read_but_not_sent_again_and_files_below_a_renamed_directory_a
     let mut net = Net::with_files(2, &[("d/edited", "1"), ("d/same", "2"), ("edited", "3"), ("same", "4")], LONG);
     net.engine_mut(0).scan_all(); // so that no file must be read again
     net.run(LONG);
-    let (disk, sent) = (net.peers[0].disk.editor(), net.bytes);
+    let disk = net.peers[0].disk.editor();
+    let sent = net.bytes;
     for name in ["d/edited", "edited"] {
         let date = disk.stat(&path(name)).unwrap().mtime;
         disk.write_at(&disk.open(&path(name)).unwrap(), &name.as_bytes()[..1], 0).unwrap();
         disk.set_mtime(&path(name), date).unwrap();
     }
     disk.damage(&path("d/same")); // only a read would find this
-    [("d", "e"), ("edited", "title"), ("same", "moved")].iter().for_each(|(from, to)| net.rename(0, from, to));
+    for (from, to) in &[("d", "e"), ("edited", "title"), ("same", "moved")] {
+        net.rename(0, from, to);
+    }
     net.run(LONG);
     let expected = [("e", "/"), ("e/edited", "d"), ("e/same", "2"), ("moved", "4"), ("title", "e")];
     assert_eq!((net.tree(1), net.bytes - sent), (files(&expected), 2));

@@ -14,7 +14,9 @@ const CALLS: u64 = 50;
 fn with_directory() -> Net {
     let mut net = Net::new(2);
     net.stop(0, true);
-    [("d/a", "1"), ("d/b", ""), ("d/sub/c", "3")].iter().for_each(|(at, text)| net.save(0, at, text));
+    for (at, text) in &[("d/a", "1"), ("d/b", ""), ("d/sub/c", "3")] {
+        net.save(0, at, text);
+    }
     net.run(SHORT);
     net.start(0);
     net.run(LONG);
@@ -59,10 +61,10 @@ fn second_kill_or_power_failure_deletes_nothing() {
     for seed in 0..4 * CALLS {
         let mut net = killed_after(seed % CALLS);
         if seed < CALLS {
-            (0..400).step_by(7).for_each(|calls| {
+            for calls in (0..400).step_by(7) {
                 net.start_and_kill_after(1, calls);
                 net.stop(1, false);
-            });
+            }
         } else {
             net.peers[1].disk.cut_power(&mut ChaCha8Rng::seed_from_u64(seed));
             net.peers[1].lost_power = true;

@@ -128,7 +128,9 @@ fn copy_is_followed_without_a_watcher() {
         net.run(ms(300));
     };
     copy("new/.env", "secret");
-    (0..10).for_each(|number| copy(&format!("new/d/{number}"), "text"));
+    for number in 0..10 {
+        copy(&format!("new/d/{number}"), "text");
+    }
     copy("new/.syncignore", ".env\n");
     net.run(LONG);
     assert!(net.tree(1).contains_key("new/d/9") && !logged(&mut net).contains(".env"));

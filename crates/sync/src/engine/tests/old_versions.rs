@@ -13,7 +13,8 @@ const SIZE: usize = 2 << 20;
 #[test]
 fn own_old_version_of_large_file_is_fetched() {
     for (is_renamed, is_changing) in [(false, false), (true, false), (true, true)] {
-        let (mut net, first) = (Net::new(2), random("", SIZE));
+        let mut net = Net::new(2);
+        let first = random("", SIZE);
         net.save_bytes(0, &path("d/table"), &first).unwrap();
         net.run(LONG);
         for offset in [0, SIZE as u64] {
@@ -27,7 +28,8 @@ fn own_old_version_of_large_file_is_fetched() {
         if is_changing {
             net.append_unclosed(0, &path("e/table"), b"line").unwrap(); // the peer must then send all chunks
         }
-        let (content, before) = (manifest(&first).content(), net.bytes);
+        let content = manifest(&first).content();
+        let before = net.bytes;
         net.engine_mut(0).bring(content, SIZE as u64).unwrap();
         net.run(SHORT / 2);
         assert!(net.peers[0].told.contains(&Notice::Brought { content, is_here: true }), "{is_renamed} {is_changing}");
@@ -36,7 +38,8 @@ fn own_old_version_of_large_file_is_fetched() {
 }
 
 fn stored_bytes(net: &Net) -> u64 {
-    let (disk, mut inventory) = (net.peers[1].disk.editor(), Inventory::default());
+    let disk = net.peers[1].disk.editor();
+    let mut inventory = Inventory::default();
     while inventory.work(&disk).unwrap() {}
     inventory.bytes()
 }
@@ -44,7 +47,8 @@ fn stored_bytes(net: &Net) -> u64 {
 #[test]
 fn old_versions_stay_within_size_limit() {
     for size in [40_000, 200_000] {
-        let (mut net, bytes) = (Net::new(2), 5 * size as u64 / 2);
+        let mut net = Net::new(2);
+        let bytes = 5 * size as u64 / 2;
         net.engine_mut(1).keep_old_versions(Keep { age: Duration::MAX, bytes });
         for version in 0..8 {
             net.save_bytes(0, &path("video"), &random(&version.to_string(), size)).unwrap();
@@ -56,7 +60,8 @@ fn old_versions_stay_within_size_limit() {
 
 #[test]
 fn fetched_version_outlasts_size_limit_for_a_while() {
-    let (mut net, first) = (Net::new(2), random("", 200_000));
+    let mut net = Net::new(2);
+    let first = random("", 200_000);
     net.engine_mut(1).keep_old_versions(Keep { age: Duration::MAX, bytes: 10_000 });
     net.save_bytes(1, &path("video"), &first).unwrap();
     net.run(LONG);
@@ -106,7 +111,8 @@ fn mass_deletion_beyond_default_size_is_held() {
 fn automatic_clean_up_counts_ages_only_up_to_the_trusted_time() {
     for (age, is_by_user, bytes) in [(SHORT, false, 3), (SHORT, true, 0), (Duration::ZERO, false, 0)] {
         let mut net = Net::with_files(2, &[("a", "old")], LONG);
-        let (keep, trusted) = (Keep { age, ..DEFAULT }, net.engine(1).trusted_time());
+        let keep = Keep { age, ..DEFAULT };
+        let trusted = net.engine(1).trusted_time();
         net.save(0, "a", "new");
         net.run(LONG);
         let engine = net.engine_mut(1);

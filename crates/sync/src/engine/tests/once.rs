@@ -14,7 +14,9 @@ const BYTES_PER_SECOND: usize = 5000;
 /// Starts `once` on the first peer. Each of `senders` has a file that takes 30 s on the link.
 fn start_slow_run(senders: &[usize]) -> Net {
     let mut net = Net::with_files(2, &[("d/a", "1")], LONG);
-    (0..2).for_each(|peer| net.stop(peer, true));
+    for peer in 0..2 {
+        net.stop(peer, true);
+    }
     net.bytes_per_second = Some(BYTES_PER_SECOND as u64);
     for (peer, name) in senders.iter().map(|peer| (*peer, format!("earlier{peer}"))) {
         net.save_bytes(peer, &path(&name), &random(&name, 30 * BYTES_PER_SECOND)).unwrap();
@@ -26,7 +28,9 @@ fn start_slow_run(senders: &[usize]) -> Net {
 fn start(net: &mut Net) {
     net.is_watched = false;
     net.advance_time(LONG);
-    (0..2).for_each(|peer| net.start(peer));
+    for peer in 0..2 {
+        net.start(peer);
+    }
     net.connect(0, 1);
     for peer in 0..2 {
         net.engine_mut(peer).set_unwatched([RelPath::root()].into());
@@ -36,7 +40,7 @@ fn start(net: &mut Net) {
 }
 
 fn has_ended(net: &Net) -> bool {
-    net.engine(0).is_settled() && net.engine(0).is_in_step(id(1)) || net.engine(0).has_passed_barrier(id(1))
+    (net.engine(0).is_settled() && net.engine(0).is_in_step(id(1))) || net.engine(0).has_passed_barrier(id(1))
 }
 
 #[test]
@@ -59,11 +63,15 @@ fn writer_that_outruns_the_link_does_not_delay_the_end() {
 #[test]
 fn vanishing_unsent_files_let_no_writer_delay_the_end_without_limit() {
     let mut net = Net::with_files(2, &[("d/a", "1"), ("loose", "packed later")], LONG);
-    (0..2).for_each(|peer| net.stop(peer, true));
+    for peer in 0..2 {
+        net.stop(peer, true);
+    }
     net.bytes_per_second = Some(BYTES_PER_SECOND as u64);
     let disk = net.peers[0].disk.editor();
     let mut cache = VecDeque::from_iter((0..400).map(|number| format!("cache/{number}")));
-    cache.iter().for_each(|name| net.save(0, name, name));
+    for name in &cache {
+        net.save(0, name, name);
+    }
     net.save_bytes(0, &path("earlier"), &random("earlier", 70_000)).unwrap();
     start(&mut net);
     let ends = (0..400).any(|second| {
@@ -89,7 +97,9 @@ fn directory_that_returns_after_the_first_listing_is_scanned() {
     let files = [(".syncignore", "away"), ("d/deleted", "1"), ("d/edited", "2"), ("other", "3")];
     for absence in [0, 100, 400].map(Duration::from_millis) {
         let mut net = Net::with_files(2, &files, LONG);
-        (0..2).for_each(|peer| net.stop(peer, true));
+        for peer in 0..2 {
+            net.stop(peer, true);
+        }
         net.remove(0, "d/deleted");
         net.save(0, "d/edited", "4");
         net.rename(0, "d", "away");
@@ -123,7 +133,9 @@ fn searches_admit_no_later_files_once_these_outweigh_the_earlier_ones() {
     assert_eq!(logged, ["d", "d/1", "d/a", "earlier0+++"]);
 
     // A saved file has a new inode.
-    ["d/a", ".git/objects/pack/new"].iter().for_each(|name| net.save(0, name, name));
+    for name in &["d/a", ".git/objects/pack/new"] {
+        net.save(0, name, name);
+    }
     net.rename(0, "d", "e");
     net.engine_mut(0).touch(path("d/1"), true);
     net.run(Duration::from_secs(3));
@@ -135,7 +147,8 @@ fn searches_admit_no_later_files_once_these_outweigh_the_earlier_ones() {
 fn run_ends_if_a_file_with_an_old_date_is_replaced_faster_than_it_is_sent() {
     let mut net = start_slow_run(&[0]);
     net.bytes_per_second = Some(100_000);
-    let (file, disk) = (path("earlier0"), net.peers[0].disk.editor());
+    let file = path("earlier0");
+    let disk = net.peers[0].disk.editor();
     let ends = (0..30).any(|number| {
         net.save_bytes(0, &file, &random(&number.to_string(), 1_000_000)).unwrap();
         disk.set_mtime(&file, WallTime(0)).unwrap();
@@ -147,7 +160,8 @@ fn run_ends_if_a_file_with_an_old_date_is_replaced_faster_than_it_is_sent() {
 #[test]
 fn file_that_grows_during_its_read_is_published_once() {
     let mut net = start_slow_run(&[0]);
-    let (log, disk) = (path("d/a"), net.peers[0].disk.editor());
+    let log = path("d/a");
+    let disk = net.peers[0].disk.editor();
     net.write_bytes(0, &log, &vec![0; 2 << 20], 0).unwrap();
     let file = disk.open(&log).unwrap();
     for step in 0..300 {

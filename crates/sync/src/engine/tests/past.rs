@@ -1,14 +1,14 @@
 //! Tests of old file versions, the event log, and peers that were offline for a long time.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::{KEEP_NOTHING, LONG, SHORT, files};
 use crate::engine::Notice;
 use crate::folder::{FileSystem, Kind};
 use crate::merge::{Entry, PRIVATE, RelPath};
 use crate::sim::net::{Net, path};
-
-use super::{KEEP_NOTHING, LONG, SHORT, files};
 
 #[test]
 fn old_file_version_can_be_restored_from_a_peer() {
@@ -30,12 +30,17 @@ fn old_file_version_can_be_restored_from_a_peer() {
 #[test]
 fn peer_downloads_files_that_its_restored_backup_lacks() {
     let mut net = Net::new(2);
-    (0..20).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
+    for number in 0..20 {
+        net.save(0, &format!("{number}"), &format!("text {number}"));
+    }
     net.run(SHORT);
     net.stop(1, true);
-    let (disk, backup) = (&net.peers[1].disk, net.peers[1].disk.backup());
+    let disk = &net.peers[1].disk;
+    let backup = net.peers[1].disk.backup();
     disk.restore(&backup);
-    (0..6).for_each(|number| disk.editor().remove_file(&path(&format!("{number}"))).unwrap());
+    for number in 0..6 {
+        disk.editor().remove_file(&path(&format!("{number}"))).unwrap();
+    }
     net.start(1);
     net.stop(1, true); // stop before the first scan completes
     net.start_and_sync(1, SHORT);
@@ -58,7 +63,7 @@ fn corrupt_file_is_restored_from_a_peer() {
         };
         assert!(restore(&mut net));
         net.run(SHORT);
-        assert!(matches!(net.peers[0].told.last(), Some(Notice::NotRestored { .. })), "{:?}", net.peers[0].told);
+        assert_matches!(net.peers[0].told.last(), Some(Notice::NotRestored { .. }), "{:?}", net.peers[0].told);
         assert!(net.tree(0) != whole && net.tree(0).len() == 1, "it stays as long as nobody has another");
         net.connect(0, 1);
         net.run(SHORT);
@@ -106,7 +111,9 @@ fn restore_fails_if_no_peer_has_the_version() {
     let mut net = Net::with_files(2, &[("a", "old")], SHORT);
     net.remove(0, "a");
     net.run(SHORT);
-    (0..2).for_each(|peer| net.engine_mut(peer).clean(KEEP_NOTHING, false));
+    for peer in 0..2 {
+        net.engine_mut(peer).clean(KEEP_NOTHING, false);
+    }
     net.run(SHORT);
     let cleaned = |notice: &Notice| matches!(notice, Notice::Cleaned { contents: 1, bytes: 3, left: 0, .. });
     assert!(net.peers[1].told.iter().any(cleaned), "{:?}", net.peers[1].told);
@@ -123,7 +130,9 @@ fn cleanup_keeps_chunk_lists_of_current_files() {
     net.save(0, "large", &(large(0) + "more"));
     net.save(0, "a", "1");
     net.run(SHORT);
-    (0..2).for_each(|peer| net.engine_mut(peer).clean(KEEP_NOTHING, false));
+    for peer in 0..2 {
+        net.engine_mut(peer).clean(KEEP_NOTHING, false);
+    }
     net.run(SHORT);
     net.agreed();
     // A later edit must still transfer only the changed chunks.
@@ -207,7 +216,9 @@ fn write_is_not_lost_if_open_file_was_replaced() {
 fn no_write_is_lost_if_identical_open_files_are_replaced() {
     for is_replaced in [false, true] {
         let mut net = Net::new(2);
-        ["a", "b", "c"].iter().for_each(|name| net.save(0, name, "template"));
+        for name in &["a", "b", "c"] {
+            net.save(0, name, "template");
+        }
         net.run(SHORT);
         let disk = net.peers[1].disk.peer();
         let open = ["a", "b"].map(|name| disk.open_to_edit(&path(name)).unwrap());
@@ -229,7 +240,9 @@ fn no_write_is_lost_if_identical_open_files_are_replaced() {
 #[test]
 fn write_to_deleted_file_changes_no_other_file() {
     let mut net = Net::new(2);
-    ["one", "two"].iter().for_each(|name| net.save(0, name, "template"));
+    for name in &["one", "two"] {
+        net.save(0, name, "template");
+    }
     net.run(SHORT);
     net.save(0, "two", "my own text");
     net.run(SHORT);
@@ -282,7 +295,9 @@ fn write_to_deleted_conflict_copy_does_not_change_original() {
 fn three_files_with_one_text() -> (Net, [String; 3]) {
     let mut net = Net::new(2);
     net.cut(0, 1);
-    ["a", "one", "two"].iter().for_each(|name| net.save(0, name, "template"));
+    for name in &["a", "one", "two"] {
+        net.save(0, name, "template");
+    }
     net.run(SHORT);
     net.save(1, "a", "winner");
     // Make peer 1 create and delete `one`. This deletion conflicts with the file of peer 0, and the file wins.
@@ -303,7 +318,9 @@ fn write_to_deleted_file_is_recovered_after_restart() {
         let (mut net, names) = three_files_with_one_text();
         let disk = net.peers[1].disk.peer();
         let open = disk.open_to_edit(&path(&names[written])).unwrap();
-        names.iter().for_each(|name| net.remove(0, name));
+        for name in &names {
+            net.remove(0, name);
+        }
         assert!(net.run_until(LONG, |net| net.tree(1).len() == 1));
         net.stop(1, in_order);
         net.run(SHORT);
@@ -335,13 +352,21 @@ fn report_late_write(net: &mut Net, text: &str) {
 fn old_versions_are_removed_when_the_disk_is_full() {
     let text = |number: usize| format!("{number} ").repeat(5_000);
     let mut net = Net::new(2);
-    (0..20).for_each(|number| net.save(0, &format!("{number}"), &text(number)));
+    for number in 0..20 {
+        net.save(0, &format!("{number}"), &text(number));
+    }
     net.run(SHORT);
-    (0..4).for_each(|number| net.remove(0, &format!("{number}")));
+    for number in 0..4 {
+        net.remove(0, &format!("{number}"));
+    }
     net.run(SHORT);
     net.peers[1].disk.set_space(0);
-    (4..9).for_each(|number| net.remove(0, &format!("{number}")));
-    (20..25).for_each(|number| net.save(0, &format!("{number}"), &text(number)));
+    for number in 4..9 {
+        net.remove(0, &format!("{number}"));
+    }
+    for number in 20..25 {
+        net.save(0, &format!("{number}"), &text(number));
+    }
     net.run(Duration::from_secs(300));
     assert_eq!(net.agreed().len(), 16);
 }
@@ -433,7 +458,7 @@ fn peers_can_read_compressed_event_log() {
 
 #[test]
 fn peer_catches_up_after_a_year_offline() {
-    const YEAR: Duration = Duration::from_secs(366 * 86400);
+    const YEAR: Duration = Duration::from_hours(8784);
     let mut net = Net::new(3);
     for name in ["deleted", "changed here", "changed there", "changed by both", "same"] {
         net.save(0, name, "old");
@@ -467,7 +492,8 @@ fn peer_catches_up_after_a_year_offline() {
 /// Returns all files on a peer's disk that contain `text`, including files in `.sync`.
 fn files_with(net: &Net, peer: usize, text: &str) -> Vec<String> {
     let disk = &net.peers[peer].disk;
-    let (mut open, mut found) = (vec![RelPath::root()], Vec::new());
+    let mut open = vec![RelPath::root()];
+    let mut found = Vec::new();
     while let Some(directory) = open.pop() {
         for (name, stat) in disk.editor().list(&directory).unwrap() {
             let name_of = |bytes| std::str::from_utf8(bytes).unwrap();

@@ -1,12 +1,15 @@
 //! Tests of chunks that are sent as differences, and of pushed contents.
 
+use std::assert_matches;
+
 use super::LONG;
 use crate::engine::{Message, Packet};
 use crate::folder::testing::random;
 use crate::sim::net::{Net, id, path};
 
 fn with_large_file() -> (Net, Vec<u8>) {
-    let (mut net, bytes) = (Net::new(2), random("", 1 << 20));
+    let mut net = Net::new(2);
+    let bytes = random("", 1 << 20);
     net.save_bytes(0, &path("a"), &bytes).unwrap();
     net.run(LONG);
     (net, bytes)
@@ -36,7 +39,7 @@ fn wrong_patch_leads_to_request_for_whole_chunk() {
     let blocks = engine.left().1.div_ceil(4096) as usize;
     engine.receive_packet(id(0), Packet::Patch(vec![0; blocks].into())).unwrap().unwrap();
     engine.work(engine.shared.clock).unwrap();
-    assert!(matches!(engine.next_packet(id(0)).unwrap(), Some(Packet::Plain(Message::GetChunk { .. }))));
+    assert_matches!(engine.next_packet(id(0)).unwrap(), Some(Packet::Plain(Message::GetChunk { .. })));
     assert!(engine.receive_packet(id(0), Packet::Patch(vec![0].into())).unwrap().is_err(), "it was not requested");
     net.start_and_sync(1, LONG);
     assert!(net.peers[1].disk.contents(&path("a")) == bytes);

@@ -5,13 +5,11 @@ use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
 
-use crate::engine::{Access, Message};
-use crate::merge::{Author, Batch, Change, DeviceId, Entry, Known, WallTime};
-use crate::sim::net::{Net, id, path};
-
 use super::rules::net_with_held_deletion;
 use super::{LONG, SHORT, files};
-use crate::engine::Packet;
+use crate::engine::{Access, Message, Packet};
+use crate::merge::{Author, Batch, Change, DeviceId, Entry, Known, WallTime};
+use crate::sim::net::{Net, id, path};
 
 /// If a read-only peer could relay events by unknown authors, it could bypass its restriction by signing its own changes with a new key.
 #[test]
@@ -152,7 +150,9 @@ fn peer_reports_error_if_file_content_is_unavailable() {
 #[test]
 fn sender_marks_end_of_files_even_if_transfer_is_cancelled() {
     let mut net = Net::new(2);
-    (0..10).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
+    for number in 0..10 {
+        net.save(0, &format!("{number}"), &format!("text {number}"));
+    }
     net.run(SHORT);
     let engine = net.engine_mut(0);
     engine.leave(id(1));

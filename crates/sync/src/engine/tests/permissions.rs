@@ -1,9 +1,8 @@
 //! Tests of a permission change that is concurrent with an edit by another peer.
 
+use super::{LONG, SHORT, files};
 use crate::folder::FileSystem;
 use crate::sim::net::{Net, path};
-
-use super::{LONG, SHORT, files};
 
 #[test]
 fn chmod_is_merged_with_concurrent_edit() {
@@ -30,7 +29,9 @@ fn chmod_is_merged_with_concurrent_edit() {
 fn chmod_is_kept_even_if_both_peers_created_the_file() {
     let mut net = Net::new(2);
     net.cut(0, 1);
-    (0..2).for_each(|peer| net.save(peer, "run.sh", "old"));
+    for peer in 0..2 {
+        net.save(peer, "run.sh", "old");
+    }
     net.run(SHORT);
     net.connect(0, 1);
     net.run(LONG);

@@ -65,7 +65,9 @@ fn files_are_durable_once_peer_is_in_sync() {
         if !has_syncfs {
             net.peers[1].disk.break_sync_all();
         }
-        (0..20).for_each(|number| net.save(0, &format!("d/{number}"), &format!("text {number}")));
+        for number in 0..20 {
+            net.save(0, &format!("d/{number}"), &format!("text {number}"));
+        }
         net.save(0, "replaced", "2");
         net.remove(0, "old");
         let expected = net.tree(0);
@@ -82,7 +84,8 @@ fn backup_without_dates_catches_up() {
     net.run(SHORT);
     net.stop(1, true);
     net.save(1, "draft", "not yet in the index of the backup");
-    let (disk, photo) = (net.peers[1].disk.editor(), attributes(&net, 0, "photo"));
+    let disk = net.peers[1].disk.editor();
+    let photo = attributes(&net, 0, "photo");
     let backup = disk.backup();
     net.start_and_sync(1, SHORT);
     net.save(0, "letter", "newer");

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::sim::disk::Quirks;
-use crate::sim::net::{Net, path};
 use netbelt_sim::trace::Keep;
 
 use super::{LONG, SHORT};
+use crate::sim::disk::Quirks;
+use crate::sim::net::{Net, path};
 
 /// The change that peer 0 makes. Peer 1 is killed while installing this change.
 #[derive(Clone, Copy, Debug)]
@@ -50,7 +50,11 @@ fn edit_while_disconnected(edit: Edit, quirks: Quirks) -> Net {
         Edit::ReplaceLarge => net.save(0, "a", &large("new")),
         Edit::Rename | Edit::RenameOver => net.rename(0, "b", "a"),
         Edit::SetMode => net.set_mode(0, &path("a"), 0o600).unwrap(),
-        Edit::SaveTheSame => (0..2).for_each(|peer| net.save(peer, "a", "new")),
+        Edit::SaveTheSame => {
+            for peer in 0..2 {
+                net.save(peer, "a", "new");
+            }
+        }
         Edit::Link => net.link(0, &path("a"), "new").unwrap(),
         Edit::Conflict => {
             net.save(1, "a", "yours");
@@ -97,7 +101,8 @@ fn replace_after_kill(edit: Edit, quirks: Quirks, calls: u64, again: Option<u64>
     }
     texts.insert(net.tree(1)["a"].clone());
     net.start_and_sync(1, LONG);
-    let (all, waiting) = (net.agreed(), net.waiting());
+    let all = net.agreed();
+    let waiting = net.waiting();
     let has_all = texts.iter().all(|text| all.values().any(|other| other == text));
     let may_have_copy = matches!(edit, Edit::Conflict) && seen.as_ref() != Some(&new);
     let is_right = has_all && (may_have_copy || all.len() == texts.len()) && waiting.is_empty();

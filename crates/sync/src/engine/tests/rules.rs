@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
+use super::{KEEP_NOTHING, LONG, SHORT, files};
 use crate::engine::Keep;
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
 use crate::sim::net::{Net, path};
-
-use super::{KEEP_NOTHING, LONG, SHORT, files};
 
 #[test]
 fn changes_propagate_to_all_peers() {
@@ -200,7 +199,9 @@ fn peer_detects_rename_of_recently_saved_file() {
 #[test]
 fn peer_detects_offline_deletion_after_power_failure() {
     let mut net = Net::new(2);
-    ["a", "b", "c"].iter().for_each(|name| net.save(0, name, name));
+    for name in &["a", "b", "c"] {
+        net.save(0, name, name);
+    }
     net.run(Duration::from_secs(10));
     for peer in 0..2 {
         net.stop(peer, false);
@@ -292,9 +293,13 @@ fn concurrent_edits_of_large_file_keep_both_versions() {
 #[test]
 fn mass_deletion_waits_for_user_confirmation() {
     let mut net = Net::new(2);
-    (0..12).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
+    for number in 0..12 {
+        net.save(0, &format!("{number}"), &format!("text {number}"));
+    }
     net.run(SHORT);
-    (0..11).for_each(|number| net.remove(0, &format!("{number}")));
+    for number in 0..11 {
+        net.remove(0, &format!("{number}"));
+    }
     net.run(SHORT);
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (1, 12), "nothing is deleted elsewhere");
     let doubtful = net.engine(0).doubtful_deletes();
@@ -334,7 +339,9 @@ fn deleted_directory_is_recreated_if_peer_adds_a_file() {
 #[test]
 fn slow_mass_deletion_also_needs_confirmation() {
     let mut net = Net::new(2);
-    (0..100).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
+    for number in 0..100 {
+        net.save(0, &format!("{number}"), &format!("text {number}"));
+    }
     net.run(SHORT);
     for number in 0..99 {
         net.remove(0, &format!("{number}"));
@@ -347,9 +354,13 @@ fn slow_mass_deletion_also_needs_confirmation() {
 /// Creates two peers. Peer 0 has deleted all 12 files by mistake, and the deletion is waiting for confirmation.
 pub(super) fn net_with_held_deletion() -> Net {
     let mut net = Net::new(2);
-    (0..12).for_each(|number| net.save(0, &format!("{}/{number}", number % 2), &format!("text {number}")));
+    for number in 0..12 {
+        net.save(0, &format!("{}/{number}", number % 2), &format!("text {number}"));
+    }
     net.run(SHORT);
-    (0..2).for_each(|number| net.remove(0, &format!("{number}")));
+    for number in 0..2 {
+        net.remove(0, &format!("{number}"));
+    }
     net.run(SHORT);
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (0, 14));
     net
@@ -363,14 +374,18 @@ fn mass_deletion_still_needs_confirmation_after_partial_restore() {
     let engine = net.engine_mut(0);
     let held = engine.held_back(&path("0"));
     assert_eq!(held.len(), 7);
-    held.into_iter().for_each(|(path, entry)| engine.restore(path, entry).unwrap());
+    for (path, entry) in held {
+        engine.restore(path, entry).unwrap();
+    }
     net.run(LONG);
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (7, 14));
     let engine = net.engine_mut(0);
     assert_eq!(engine.doubtful_deletes(), Some(6));
     assert_eq!(engine.history().events().count(), 14, "nothing has changed");
     let held = engine.held_back(&RelPath::root());
-    held.into_iter().for_each(|(path, entry)| engine.restore(path, entry).unwrap());
+    for (path, entry) in held {
+        engine.restore(path, entry).unwrap();
+    }
     net.run(LONG);
     assert_eq!(net.agreed().len(), 14);
 }
@@ -546,7 +561,9 @@ fn deleting_many_temporary_files_needs_no_confirmation() {
 #[ignore = "slow"]
 fn large_directory_can_be_renamed_repeatedly() {
     let mut net = Net::new(2);
-    (0..1500).for_each(|number| net.save(0, &format!("d/{number}"), &format!("text {number}")));
+    for number in 0..1500 {
+        net.save(0, &format!("d/{number}"), &format!("text {number}"));
+    }
     net.run(Duration::from_secs(10));
     for (from, to) in [("d", "e"), ("e", "c"), ("c", "d")] {
         let before = net.bytes;
@@ -581,7 +598,9 @@ fn mass_deletion_still_needs_confirmation_after_adding_files() {
             net.start(0);
             net.connect(0, 1);
         }
-        (0..100).for_each(|number| net.save(0, &format!("new/{number}"), "new"));
+        for number in 0..100 {
+            net.save(0, &format!("new/{number}"), "new");
+        }
         net.run(SHORT);
         assert_eq!((net.tree(0).len(), net.tree(1).len()), (101, 115), "restarted: {is_restarted}");
         net.engine_mut(0).allow_held(12);
@@ -597,22 +616,28 @@ fn mass_deletion_still_needs_confirmation_after_adding_files() {
 fn git_gc_does_not_count_as_mass_deletion() {
     let mut net = Net::new(2);
     net.engine_mut(1).keep_old_versions(KEEP_NOTHING);
-    (0..50).for_each(|number| {
+    for number in 0..50 {
         net.save(0, &format!("p/.git/objects/{:02x}/{number}", number % 9), &format!("object {number}"));
-    });
-    (0..5).for_each(|number| net.save(0, &format!("{number}"), "text"));
+    }
+    for number in 0..5 {
+        net.save(0, &format!("{number}"), "text");
+    }
     net.save(0, "p/.git/HEAD", "main");
     net.save(0, "p/.git/gc.pid", "1");
     net.run(SHORT);
     net.save(0, "p/.git/objects/pack/1", "all objects");
-    (0..9).for_each(|number| net.remove(0, &format!("p/.git/objects/{number:02x}")));
+    for number in 0..9 {
+        net.remove(0, &format!("p/.git/objects/{number:02x}"));
+    }
     net.remove(0, "p/.git/gc.pid");
     net.run(SHORT);
     net.remove(0, "1");
     net.run(SHORT);
     assert_eq!(net.agreed().len(), 10);
     // If the whole repository is deleted, its objects count towards a mass deletion.
-    (0..50).for_each(|number| net.save(0, &format!("p/.git/objects/00/{number}"), &format!("object {number}")));
+    for number in 0..50 {
+        net.save(0, &format!("p/.git/objects/00/{number}"), &format!("object {number}"));
+    }
     net.run(Duration::from_secs(70));
     net.remove(0, "p");
     net.run(SHORT);
@@ -643,9 +668,13 @@ fn each_mass_deletion_needs_a_new_confirmation() {
         net.run(SHORT);
     }
     assert_eq!(net.agreed(), files(&[]));
-    (0..12).for_each(|number| net.save(0, &format!("{}/{number}", number % 2), "again"));
+    for number in 0..12 {
+        net.save(0, &format!("{}/{number}", number % 2), "again");
+    }
     net.run(Duration::from_secs(70));
-    (0..2).for_each(|number| net.remove(0, &format!("{number}")));
+    for number in 0..2 {
+        net.remove(0, &format!("{number}"));
+    }
     net.run(SHORT);
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (0, 14));
 }

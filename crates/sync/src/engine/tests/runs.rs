@@ -13,11 +13,15 @@ fn run_has_no_held_version_that_its_log_records_as_deleted() {
     let entry = |net: &Net, name| net.engine(0).history().tree().at(&path(name)).map(|node| node.entry.clone());
     let mut held = Held::from(names.map(|name| (path(name), entry(&net, name))));
     held.insert(path("new"), Some(Entry::Directory { mode: 0o700 }));
-    ["deleted", "recreated", "restored"].iter().for_each(|name| net.remove(0, name));
+    for name in &["deleted", "recreated", "restored"] {
+        net.remove(0, name);
+    }
     net.run(LONG);
     net.save(0, "restored", "restored");
     net.run(LONG);
-    ["edited", "recreated", "restored", "new"].iter().for_each(|name| net.save(0, name, "has not arrived"));
+    for name in &["edited", "recreated", "restored", "new"] {
+        net.save(0, name, "has not arrived");
+    }
     net.run(LONG);
     let run = RunState { events: net.engine(0).history().count(), held };
     net.remove(0, "edited");

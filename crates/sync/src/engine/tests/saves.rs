@@ -20,7 +20,8 @@ fn versions(net: &Net) -> usize {
 
 #[test]
 fn sixty_saves_arrive_at_once_and_later_ones_every_ten_seconds() {
-    let (mut net, period) = (Net::new(2), Duration::from_millis(1500));
+    let mut net = Net::new(2);
+    let period = Duration::from_millis(1500);
     let save = |net: &mut Net, number: usize| net.save(0, "main.py", &number.to_string());
     assert_eq!(arrivals(&mut net, 100, period, save)[..60], [true; 60]);
     let before = versions(&net);

@@ -1,11 +1,11 @@
 //! Tests with file systems that are case-insensitive or normalise file names.
 
-use crate::sim::disk::Quirks;
-use crate::sim::net::{Net, id, path};
 use netbelt_sim::trace::Keep;
 
 use super::replaced::large;
 use super::{LONG, SHORT, files};
+use crate::sim::disk::Quirks;
+use crate::sim::net::{Net, id, path};
 
 /// Creates two peers. The file system of peer 1 behaves as described by `quirks`.
 fn net_with_quirks(quirks: Quirks) -> Net {

@@ -1,7 +1,8 @@
 //! Simulations with random edits and faults. See [`Storm`].
 
-use crate::sim::storm::Storm;
 use netbelt_sim::scenario::{Experiment, Plan};
+
+use crate::sim::storm::Storm;
 
 /// Runs a storm in which users only edit files, with the faults of the first release.
 fn storm(seed: u64, peers: usize) {
@@ -22,7 +23,9 @@ fn storm(seed: u64, peers: usize) {
 #[test]
 #[ignore = "slow"]
 fn peers_converge_after_random_edits() {
-    (0..60).for_each(|seed| storm(seed, 2 + seed as usize % 2));
+    for seed in 0..60 {
+        storm(seed, 2 + seed as usize % 2);
+    }
 }
 
 /// Regression: on a case-insensitive disk, the engine kept trying to copy from a file that had changed. Each attempt postponed the scan

@@ -9,7 +9,9 @@ use crate::merge::RelPath;
 use crate::sim::net::{Net, id, path};
 
 fn create_and_delete(net: &mut Net, directory: &str) {
-    (0..50).for_each(|number| net.save(0, &format!("{directory}/{number}"), &format!("{directory} {number}")));
+    for number in 0..50 {
+        net.save(0, &format!("{directory}/{number}"), &format!("{directory} {number}"));
+    }
     net.run(LONG);
     net.remove(0, directory);
     net.run(LONG);
@@ -67,7 +69,8 @@ fn unloaded_versions_can_be_restored_and_forgotten() {
 /// An earlier release continues the log, and leaves the checkpoint as it is.
 #[test]
 fn outdated_damaged_or_foreign_checkpoint_changes_nothing() {
-    let (mut net, name) = (with_history(), RelPath::private("checkpoint"));
+    let mut net = with_history();
+    let name = RelPath::private("checkpoint");
     let outdated = net.peers[1].disk.contents(&name);
     create_and_delete(&mut net, "d");
     let mut other = Net::with_files(2, &[("else", "text")], SHORT);
@@ -116,7 +119,9 @@ fn damaged_old_events_fail_only_the_request_for_them() {
 fn kill_or_full_disk_during_compaction_loses_no_event() {
     for (step, is_killed) in (0..30).flat_map(|step| [(step, true), (step, false)]) {
         let mut net = Net::with_files(2, &[("kept", "text")], LONG);
-        (0..20).for_each(|number| net.save(0, &format!("{number}"), "text"));
+        for number in 0..20 {
+            net.save(0, &format!("{number}"), "text");
+        }
         assert!(net.run_until(LONG, |net| net.engine(1).compact_at.is_some()));
         if is_killed {
             net.peers[1].disk.stop_after(step);
@@ -136,7 +141,9 @@ fn kill_or_full_disk_during_compaction_loses_no_event() {
 #[ignore = "slow"]
 fn further_work_postpones_compaction_for_a_limited_time() {
     let mut net = Net::new(2);
-    (0..2000).for_each(|number| net.save(0, &format!("d/{number}"), ""));
+    for number in 0..2000 {
+        net.save(0, &format!("d/{number}"), "");
+    }
     assert!(net.run_until(LONG, |net| net.engine(1).files() == 2000 && net.engine(1).compact_at.is_some()));
     let compacted = (1..10).find(|number| {
         net.save(0, &format!("e{number}"), "");

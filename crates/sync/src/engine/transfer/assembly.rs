@@ -108,7 +108,8 @@ impl<F: FileSystem> Assembly<F> {
             self.basis_ranges = manifest.ranges().collect();
         }
         let old_file = old.as_ref().map(|(path, ..)| shared.disk.open(path)).transpose().unwrap_or_default();
-        let (mut done, mut copied) = (0, Vec::new());
+        let mut done = 0;
+        let mut copied = Vec::new();
         while done < BYTES_PER_STEP {
             let Some((chunk, range)) = self.unchecked.pop() else { break };
             let len = range.end - range.start;
@@ -153,7 +154,9 @@ impl<F: FileSystem> Assembly<F> {
             && !copied.is_empty()
             && Stamp::of(&shared.disk.stat_file(file)?) != stamp
         {
-            copied.into_iter().for_each(|(chunk, range)| self.want(chunk, range));
+            for (chunk, range) in copied {
+                self.want(chunk, range);
+            }
             self.basis_ranges.clear();
             self.basis = None;
             self.dirty_len = self.size; // the file contains bad data, so all-zero chunks must be written explicitly
@@ -171,7 +174,8 @@ impl<F: FileSystem> Assembly<F> {
     pub(in crate::engine) fn flush_if_due(&mut self, shared: &Shared<F>) -> io::Result<()> {
         if self.unsynced > FLUSH_BYTES {
             shared.disk.sync(&self.file)?;
-            (self.unsynced, self.flush_started_at) = (0, 0);
+            self.unsynced = 0;
+            self.flush_started_at = 0;
         } else if self.unsynced >= self.flush_started_at + BACKGROUND_FLUSH_BYTES {
             shared.disk.begin_sync(&self.file);
             self.flush_started_at = self.unsynced;
@@ -182,7 +186,11 @@ impl<F: FileSystem> Assembly<F> {
     /// Returns the bytes of `basis` that would fill `range` if they had moved as far as the unchanged data before it, and as the data after
     /// it. The first guess is right up to an insertion or a deletion, and the second one from there on.
     pub(super) fn guesses(&self, shared: &Shared<F>, range: &Range<u64>) -> Option<Guesses> {
-        let ((path, content), disk) = (self.basis.as_ref().filter(|_| self.patch_credit > 0)?, &shared.disk);
+        if self.patch_credit == 0 {
+            return None;
+        }
+        let (path, content) = self.basis.as_ref()?;
+        let disk = &shared.disk;
         // Their hashes go to a peer, so the bytes must be those that were published.
         let is_open = !shared.rules.is_paused(path) && !shared.rules.is_ignored(path, false);
         let stamp = shared.index.get(path).filter(|known| is_open && known.content() == Some(*content))?.stamp?;
@@ -191,8 +199,8 @@ impl<F: FileSystem> Assembly<F> {
         let before = self.shifts.range(..range.start).next_back().map_or(0, |(_, shift)| *shift);
         let after = self.shifts.range(range.start..).next().map_or(at_end, |(_, shift)| *shift);
         let read = |shift: u64| {
-            let (start, mut bytes) =
-                (range.start.wrapping_add(shift).cast_signed(), vec![0; (range.end - range.start) as usize]);
+            let start = range.start.wrapping_add(shift).cast_signed();
+            let mut bytes = vec![0; (range.end - range.start) as usize];
             let outside = start.min(0).unsigned_abs().min(bytes.len() as u64) as usize;
             disk.read_at(&file, &mut bytes[outside..], start.max(0).cast_unsigned()).ok()?;
             Some(Bytes::from(bytes))

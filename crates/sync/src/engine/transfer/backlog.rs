@@ -35,7 +35,9 @@ impl Backlog {
         let files: Vec<_> = paths.extract_if(.., is_download).collect();
         let directories: Vec<_> =
             paths.extract_if(.., |path| new_entry(shared, path).is_some_and(Entry::is_directory)).collect();
-        files.iter().chain(&directories).for_each(|path| shared.todo.wait(path));
+        for path in files.iter().chain(&directories) {
+            shared.todo.wait(path);
+        }
         self.files.extend(files);
         self.directories.extend(directories);
     }
@@ -55,7 +57,9 @@ impl Backlog {
             }
         }
         if self.files.is_empty() || shared.peers.is_empty() {
-            std::mem::take(&mut self.directories).iter().for_each(|path| shared.todo.wake(path));
+            for path in &std::mem::take(&mut self.directories) {
+                shared.todo.wake(path);
+            }
         }
         Ok(())
     }
@@ -93,7 +97,8 @@ pub(in crate::engine) fn refuse_excess<F: FileSystem>(
 
 /// Rules are never deferred, because other paths wait for them.
 fn new_entry<'a, F: FileSystem>(shared: &'a Shared<F>, path: &RelPath) -> Option<&'a Entry> {
-    let (entry, rules) = (&shared.journal.tree().at(path)?.entry, &shared.rules);
+    let entry = &shared.journal.tree().at(path)?.entry;
+    let rules = &shared.rules;
     let is_plain = !rules.is_ignored(path, entry.is_directory())
         && !rules.is_paused(path)
         && !rules.in_force().leads_to_rules(path);

@@ -165,7 +165,9 @@ impl<F: FileSystem> Fetches<F> {
     /// Requests the contents of all small files that are still missing.
     pub(in crate::engine) fn request_missing_small(&mut self, shared: &mut Shared<F>) {
         let small: Vec<_> = self.waiting.keys().filter(|content| !self.large.contains_key(content)).copied().collect();
-        small.into_iter().for_each(|content| self.request_small(shared, content));
+        for content in small {
+            self.request_small(shared, content);
+        }
     }
 
     /// Handles the content of a small file that a peer has sent.
@@ -229,7 +231,9 @@ impl<F: FileSystem> Fetches<F> {
         if is_full(why) {
             let _ = shared.disk.remove_file(&partial_path(content));
         }
-        waiting.into_iter().for_each(|path| shared.record_content_error(path, why));
+        for path in waiting {
+            shared.record_content_error(path, why);
+        }
     }
 
     /// Handles a manifest (a file's list of chunks) from a peer. Returns `Ok(Err(reason))` if the peer violated the protocol.
@@ -247,7 +251,8 @@ impl<F: FileSystem> Fetches<F> {
         let Some(manifest) = like.and_then(|like| like.patched(difference)) else {
             // The peer sent only the difference from an older chunk list, but this node has since removed that list. Request the full list.
             if let Some(assembly) = self.large.get_mut(&content) {
-                (assembly.basis, assembly.manifest_from) = (None, None);
+                assembly.basis = None;
+                assembly.manifest_from = None;
             }
             return Ok(Ok(()));
         };
@@ -352,7 +357,9 @@ impl<F: FileSystem> Fetches<F> {
             assembly.manifest_from = assembly.manifest_from.filter(|of| *of != peer);
             assembly.unrequested.extend(assembly.in_flight.extract_if(.., |_, of| *of == peer).map(|(chunk, _)| chunk));
         }
-        small.into_iter().for_each(|content| self.request_small(shared, content));
+        for content in small {
+            self.request_small(shared, content);
+        }
     }
 
     /// Copies the content from a local file. Returns false if no readable file still has the content.
@@ -422,7 +429,8 @@ impl<F: FileSystem> Fetches<F> {
             && assembly.unrequested.front().is_some_and(can_ask)
             && assembly.missing_bytes() + self.promised_bytes() + shared.headroom() > shared.disk.space()?
         {
-            let (paths, bytes) = (self.waiting.get(&content).into_iter().flatten(), assembly.space());
+            let paths = self.waiting.get(&content).into_iter().flatten();
+            let bytes = assembly.space();
             shared.versions.space_mut().on_download_refused(paths, bytes);
             return Err(io::ErrorKind::StorageFull.into());
         }
@@ -470,7 +478,9 @@ impl<F: FileSystem> Fetches<F> {
         let now = shared.clock.now;
         shared.peers.values_mut().for_each(Peer::clear_failures);
         let late = shared.peers.iter_mut().filter_map(|(id, peer)| peer.check_timeout(now).then_some(*id));
-        late.collect::<Vec<_>>().into_iter().for_each(|peer| self.reassign_requests(shared, peer, None));
+        for peer in late.collect::<Vec<_>>() {
+            self.reassign_requests(shared, peer, None);
+        }
         self.request_missing_small(shared);
     }
 
@@ -505,8 +515,11 @@ impl<F: FileSystem> Fetches<F> {
                 continue;
             }
             let done = self.advance_assembly(shared, content, &mut assembly).and_then(|did_something| {
-                let complete =
-                    assembly.manifest.as_ref().filter(|_| assembly.unchecked.is_empty() && assembly.wanted.is_empty());
+                let complete = if assembly.unchecked.is_empty() && assembly.wanted.is_empty() {
+                    assembly.manifest.as_ref()
+                } else {
+                    None
+                };
                 if let Some(manifest) = complete {
                     shared.disk.sync(&assembly.file)?;
                     shared.versions.store().put_manifest(&shared.disk, manifest)?; // store the chunk list only after the download has proved it correct
@@ -590,8 +603,11 @@ impl<F: FileSystem> Fetches<F> {
 
 impl<F: FileSystem> Default for Fetches<F> {
     fn default() -> Self {
-        let (buffered, in_flight, waiting) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        let (lacked_by_all, unavailable) = (BTreeSet::new(), BTreeSet::new());
+        let buffered = BTreeMap::new();
+        let in_flight = BTreeMap::new();
+        let waiting = BTreeMap::new();
+        let lacked_by_all = BTreeSet::new();
+        let unavailable = BTreeSet::new();
         Self {
             buffered,
             in_flight,

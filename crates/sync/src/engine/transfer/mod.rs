@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
+use netbelt_wire::mutant;
+use successors::SharedChunks;
 
 use super::connection::access::Access;
 use super::connection::agreement::Mark;
@@ -25,8 +27,6 @@ use super::shared::Shared;
 use super::{Engine, Notice};
 use crate::folder::{FileSystem, Manifest, WHOLE};
 use crate::merge::{Author, Batch, ChunkId, ContentId, DeviceId, Entry, Event, EventId, NotAdded, Recall, RelPath};
-use netbelt_wire::mutant;
-use successors::SharedChunks;
 
 /// The access rights of devices. Disconnected devices are included, because their events can arrive through other peers.
 #[derive(Default)]
@@ -94,7 +94,9 @@ impl Rights {
     fn request_rejected_again<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
         self.rejected.clear();
         let known = shared.journal.history().known();
-        shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
+        for peer in shared.peers.values_mut() {
+            peer.send(Message::Known(known.clone()));
+        }
     }
 
     fn on_batch<F: FileSystem>(
@@ -108,7 +110,9 @@ impl Rights {
             Err(bad) => return Ok(Err(bad.to_string())),
         };
         if mutant!("sync_winner_by_local_clock") {
-            batch.events.iter_mut().for_each(|event| event.time = event.time.min(shared.clock.wall));
+            for event in &mut batch.events {
+                event.time = event.time.min(shared.clock.wall);
+            }
         }
         let author = batch.events[0].author;
         if let Some(of) = self.read_only_source(shared, from, &batch) {
@@ -144,7 +148,9 @@ impl Rights {
         // A recovering directory may be a copy, or may have lost its event log. Its disk may then already hold the file versions that these
         // events describe, although the log lacks the events. So record the paths of the events.
         if shared.recovery.is_active() && (shared.recovery.is_copy() || shared.index.indexed_events.is_none()) {
-            batch.events.iter().for_each(|event| shared.recovery.suspect(event.change.path.clone(), Vec::new()));
+            for event in &batch.events {
+                shared.recovery.suspect(event.change.path.clone(), Vec::new());
+            }
         }
         let log = RelPath::private("events.jsonl");
         // Validate the events before appending them, because an inconsistent event log would prevent the next start.
@@ -160,7 +166,8 @@ impl Rights {
             }
             Err(why @ NotAdded::NotNext { .. }) => return Ok(Err(why.to_string())),
         }
-        let (number, ids) = (shared.journal.batches(), batch.events.iter().map(|event| event.id).collect::<Vec<_>>());
+        let number = shared.journal.batches();
+        let ids = batch.events.iter().map(|event| event.id).collect::<Vec<_>>();
         if let Err(error) = shared.journal.append_received(&shared.disk, text) {
             // The event log cannot be written, so drop this batch of events. It is requested again when the disk has space.
             shared.versions.space_mut().on_batch_dropped(text.len() as u64);
@@ -181,7 +188,9 @@ impl Rights {
         shared.versions.review_forgotten();
         // These events may have been rejected earlier, so remove them from the lists of rejected events.
         self.rejected.retain(|id, _| !ids.contains(id));
-        shared.peers.values_mut().for_each(|peer| peer.rejected_chains.retain(|(_, end)| !ids.contains(end)));
+        for peer in shared.peers.values_mut() {
+            peer.rejected_chains.retain(|(_, end)| !ids.contains(end));
+        }
         if !shared.troubles.is_backing_off(&log) {
             shared.troubles.clear(&log); // the event log is writable again
         }
@@ -423,7 +432,9 @@ fn next_response_or_push<F: FileSystem>(
                 let peer = shared.peers.get_mut(&to).expect("it is there");
                 if contents_follow {
                     peer.push_queue.push_front(Push::Followed);
-                    contents.into_iter().rev().for_each(|content| peer.push_queue.push_front(Push::Content(content)));
+                    for content in contents.into_iter().rev() {
+                        peer.push_queue.push_front(Push::Content(content));
+                    }
                 }
                 return Ok(Some(Message::Batch { text, contents_follow }));
             }
@@ -533,6 +544,6 @@ fn manifest_for<F: FileSystem>(
         return Ok(Message::Lacking(content));
     };
     let old = like.map(|like| shared.versions.store().manifest(&shared.disk, like)).transpose()?.flatten();
-    let like = like.filter(|_| old.is_some());
+    let like = if old.is_some() { like } else { None };
     Ok(Message::Manifest { content, like, difference: old.unwrap_or_default().difference(&manifest) })
 }

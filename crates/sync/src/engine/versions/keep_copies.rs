@@ -66,7 +66,8 @@ pub(in crate::engine) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io:
         return Ok(false);
     }
     let (files, is_all) = files_without_copy(shared);
-    let (mut made, mut failures) = (Vec::new(), 0);
+    let mut made = Vec::new();
+    let mut failures = 0;
     for (path, content, size) in files {
         if wanted == Copies::Always && !shared.versions.copies_mut().fits(&shared.disk, size)? {
             stop(shared, "the disk has too little space for more copies of the current files");
@@ -105,17 +106,19 @@ pub(in crate::engine) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io:
 
 /// Returns the next group of files that need a backup copy, and a flag that is true if no further files need one.
 fn files_without_copy<F: FileSystem>(shared: &Shared<F>) -> (Vec<(RelPath, ContentId, u64)>, bool) {
-    let (mut files, mut new, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
+    let mut files = Vec::new();
+    let mut new = BTreeSet::new();
+    let mut bytes = 0;
     let takes_space = shared.versions.copies().policy() == Copies::Always;
     let checks = shared.todo.checks();
-    let is_changing = |path| checks.contains_key(path) || !checks.is_empty() && shared.todo.is_throttled(path);
+    let is_changing = |path| checks.contains_key(path) || (!checks.is_empty() && shared.todo.is_throttled(path));
     for (path, known) in shared.index.range(&RelPath::root()).filter(|(path, _)| !is_changing(*path)) {
         let Entry::File { content, size, .. } = known.on_disk.entry else { continue };
         let has_copy = shared.versions.copies().has_tried(content);
-        if size == 0 || has_copy || takes_space && size > MAX_FULL_COPY_SIZE || !new.insert(content) {
+        if size == 0 || has_copy || (takes_space && size > MAX_FULL_COPY_SIZE) || !new.insert(content) {
             continue;
         }
-        if files.len() == FILES_PER_STEP || takes_space && bytes >= BYTES_PER_STEP {
+        if files.len() == FILES_PER_STEP || (takes_space && bytes >= BYTES_PER_STEP) {
             return (files, false);
         }
         bytes += size;

@@ -19,14 +19,15 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
+use netbelt_wire::time::Time;
+use restorer::Restore;
+use size::{MaxSize, shortfall};
+
 use super::state::space::Shortage;
 use super::state::versions::Keep;
 use super::{Engine, Notice};
 use crate::folder::{FileSystem, Inventory, Item};
 use crate::merge::{ContentId, RelPath, WallTime};
-use netbelt_wire::time::Time;
-use restorer::Restore;
-use size::{MaxSize, shortfall};
 
 /// Maximum number of old versions that are removed before other work can run.
 const REMOVALS_PER_STEP: usize = 100;
@@ -110,7 +111,9 @@ impl<F: FileSystem> Engine<F> {
             self.shared.record_error(RelPath::private("chunks"), &error);
         }
         self.clean(keep, is_dry);
-        self.cleaning.iter_mut().for_each(|cleaning| cleaning.is_forced = true);
+        if let Some(cleaning) = &mut self.cleaning {
+            cleaning.is_forced = true;
+        }
     }
 
     /// Makes the automatic clean-ups count ages only up to `time`, because the clock may be ahead.
@@ -160,13 +163,15 @@ impl<F: FileSystem> Engine<F> {
 
     fn clean_quietly(&mut self, keep: Keep) {
         self.clean(keep, false);
-        self.cleaning.iter_mut().for_each(|cleaning| cleaning.is_quiet = true);
+        if let Some(cleaning) = &mut self.cleaning {
+            cleaning.is_quiet = true;
+        }
     }
 
     /// Returns the time of the next clean-up, if the store may exceed its size limit.
     pub(super) fn next_limit_at(&self) -> Option<Time> {
-        let (SizeLimit { left, added_before, next_at, .. }, max) =
-            (self.size_limit, self.shared.versions.limits().bytes);
+        let SizeLimit { left, added_before, next_at, .. } = self.size_limit;
+        let max = self.shared.versions.limits().bytes;
         let added = self.shared.versions.store().added_bytes() - added_before;
         (added > 0 && max < u64::MAX && left.is_none_or(|left| left + added > max)).then_some(next_at)
     }
@@ -218,7 +223,8 @@ impl<F: FileSystem> Engine<F> {
             }
             Phase::Removing(garbage) => {
                 let items = garbage.split_off(garbage.len().saturating_sub(REMOVALS_PER_STEP));
-                let (store, disk) = (self.shared.versions.store(), &self.shared.disk);
+                let store = self.shared.versions.store();
+                let disk = &self.shared.disk;
                 let are_open = match (disk.finds_writers(), cleaning.is_forced) {
                     (true, _) => store.are_open(disk, &items)?,
                     (false, true) => store.are_open_by(disk, &items, |files| vec![false; files.len()])?,
@@ -248,7 +254,8 @@ impl<F: FileSystem> Engine<F> {
                     if !cleaning.is_dry {
                         let _ = self.shared.prune_reverted(); // on a full disk, the next clean-up does it
                     }
-                    let (left, is_dry) = (total_bytes - bytes, cleaning.is_dry);
+                    let left = total_bytes - bytes;
+                    let is_dry = cleaning.is_dry;
                     self.size_limit.left = Some(if is_dry { total_bytes } else { left });
                     if contents > 0 || !cleaning.is_quiet {
                         self.shared.notices.push_back(Notice::Cleaned { contents, bytes, left, is_dry });

@@ -160,7 +160,9 @@ impl<F: FileSystem> Engine<F> {
 
     /// Advances the pending restores. Returns true if it tried to publish events.
     pub(in crate::engine) fn restore_some(&mut self) -> io::Result<bool> {
-        let (mut found, mut store_only, mut ended) = (Vec::new(), Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut store_only = Vec::new();
+        let mut ended = Vec::new();
         for (path, restore) in &self.restorer.restores {
             match restore {
                 Restore::Fetching(Entry::File { content, .. }) | Restore::StoreOnly(Entry::File { content, .. })

@@ -74,7 +74,7 @@ impl<F: FileSystem> Engine<F> {
     fn shortage_of_files(&mut self, free: u64) -> Option<Shortage> {
         let now = self.shared.clock.now;
         let is_due = self.shared.versions.space_mut().has_waited_for_peer(now);
-        if !(is_due || self.has_events_of_idle_peer() && self.has_reached(Goal::Drained)) {
+        if !(is_due || (self.has_events_of_idle_peer() && self.has_reached(Goal::Drained))) {
             return None;
         }
         let needs: Vec<_> = self.needs().collect();
@@ -112,7 +112,9 @@ impl<F: FileSystem> Engine<F> {
     fn lacks_inodes(&mut self) -> bool {
         let temps: Vec<_> = (0..SPARE_INODES).map(|_| self.shared.scratch.new_temp()).collect();
         let lacks = temps.iter().any(|temp| self.shared.disk.create(temp).is_err_and(|error| is_full(&error)));
-        temps.iter().for_each(|temp| drop(self.shared.disk.remove_file(temp)));
+        for temp in &temps {
+            let _ = self.shared.disk.remove_file(temp);
+        }
         lacks
     }
 
@@ -122,7 +124,9 @@ impl<F: FileSystem> Engine<F> {
         shared.versions.space_mut().on_retry();
         if shared.drops_events() {
             let known = shared.journal.history().known();
-            shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
+            for peer in shared.peers.values_mut() {
+                peer.send(Message::Known(known.clone()));
+            }
         }
         for path in shared.troubles.lacking_room().cloned().collect::<Vec<_>>() {
             self.is_idle = false;

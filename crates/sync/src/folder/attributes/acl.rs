@@ -85,6 +85,8 @@ mod tests {
     fn only_named_entries_are_translated() {
         assert_eq!(with_ids(&acl(4), Id::number), acl(4));
         assert_eq!(Vec::from_iter(ids(&with_ids(&acl(4), |id| id.number() + 1))), [Id::User(71)]);
-        (0..acl(4).len()).for_each(|len| assert!(with_ids(&acl(4)[..len], Id::number).len() <= len));
+        for len in 0..acl(4).len() {
+            assert!(with_ids(&acl(4)[..len], Id::number).len() <= len);
+        }
     }
 }

@@ -114,8 +114,9 @@ impl Wanted {
         chown: impl Fn(Option<u32>, Option<u32>) -> io::Result<()>,
     ) -> BTreeSet<Omitted> {
         let Some(wanted) = &self.attributes else { return [Omitted::Attributes].into() };
-        let has_group = found.group == wanted.group || wanted.group != NO_ID && chown(None, Some(wanted.group)).is_ok();
-        let has_owner = found.user == wanted.user || wanted.user != NO_ID && chown(Some(wanted.user), None).is_ok();
+        let has_group =
+            found.group == wanted.group || (wanted.group != NO_ID && chown(None, Some(wanted.group)).is_ok());
+        let has_owner = found.user == wanted.user || (wanted.user != NO_ID && chown(Some(wanted.user), None).is_ok());
         [(!has_owner).then_some(Omitted::Owner), (!has_group).then_some(Omitted::Group)].into_iter().flatten().collect()
     }
 

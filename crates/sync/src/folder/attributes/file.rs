@@ -60,7 +60,8 @@ impl From<Blob> for String {
 impl Attributes {
     /// Leaves out the extended attributes.
     pub(crate) fn of_status(status: &Status) -> Self {
-        let (special, lacking) = (status.mode & 0o7000, bits_to_read(status) & !status.mode);
+        let special = status.mode & 0o7000;
+        let lacking = bits_to_read(status) & !status.mode;
         Self { user: status.user, group: status.group, special, lacking, extended: BTreeMap::new() }
     }
 
@@ -128,7 +129,7 @@ impl Attributes {
     /// Returns the users and groups that the ACLs name.
     pub(crate) fn ids_in_acls(&self) -> BTreeSet<Id> {
         let posix = self.extended.iter().filter(|(name, _)| acl::is_acl(&name.0));
-        let nfs4 = self.get(nfs4::NAME).map(nfs4::ids).unwrap_or_default();
+        let nfs4 = self.get(nfs4::NAME).map_or_default(nfs4::ids);
         posix.flat_map(|(_, value)| acl::ids(&value.0)).chain(nfs4).collect()
     }
 

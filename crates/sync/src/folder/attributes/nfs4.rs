@@ -127,7 +127,9 @@ mod tests {
 
     fn encode(entries: &[Entry<'_>]) -> Vec<u8> {
         let mut bytes = Vec::from((entries.len() as u32).to_be_bytes());
-        entries.iter().for_each(|entry| entry.write(&mut bytes));
+        for entry in entries {
+            entry.write(&mut bytes);
+        }
         bytes
     }
 

@@ -51,7 +51,8 @@ impl Disk {
 
     /// Gives the file `path` the further name `new` in `other`.
     pub(crate) fn link(&self, path: &RelPath, other: &Self, new: &RelPath) -> io::Result<()> {
-        let ((old_parent, old), (new_parent, new)) = (self.open_parent(path)?, other.open_parent(new)?);
+        let (old_parent, old) = self.open_parent(path)?;
+        let (new_parent, new) = other.open_parent(new)?;
         Ok(fs::linkat(old_parent, old, new_parent, new, AtFlags::empty())?)
     }
 }

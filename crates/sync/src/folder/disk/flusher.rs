@@ -17,7 +17,11 @@ impl Flusher {
         let start = || {
             let (sender, receiver) = sync_channel::<File>(1);
             // Without the eviction, a large download would push the user's files out of the cache, and need fresh pages for every write.
-            let write = move || receiver.into_iter().for_each(|file| drop(flush_and_evict(&file)));
+            let write = move || {
+                for file in receiver {
+                    let _ = flush_and_evict(&file);
+                }
+            };
             Builder::new().name("flusher".to_owned()).spawn(write).ok().map(|_| sender)
         };
         // Reopen the file, because Linux reports a write error only once per open file. With a shared handle, the background thread could

@@ -13,7 +13,8 @@ use crate::merge::RelPath;
 impl Disk {
     pub(super) fn inherit_from_directory(&self, directory: &RelPath, new: &RelPath) -> io::Result<()> {
         let open = |path| self.open_at(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY).map(File::from);
-        let (parent, entry) = (open(directory)?, open(new)?);
+        let parent = open(directory)?;
+        let entry = open(new)?;
         let is_from_setgid = self.stat(&new.parent().unwrap_or_default())?.mode & 0o2000 != 0;
         match os::inherit(&parent, &entry, is_from_setgid, self.owner_of(new, false)) {
             Err(error)

@@ -14,7 +14,6 @@ mod trail;
 mod volume;
 mod writers;
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs::File;
@@ -26,12 +25,12 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard, OnceLock};
 
+use flusher::Flusher;
 use netbelt_base::helpers::unix_time;
 use netbelt_os::folder::{self as os, Owner, Status, search_flags};
+use netbelt_os::lock::Mutex;
 use rustix::fs::{self, AtFlags, FileType, Mode, OFlags, RenameFlags, Timespec, Timestamps};
 use rustix::io::Errno;
-
-use flusher::Flusher;
 use spelling::Spelling;
 use trail::Trail;
 
@@ -114,7 +113,7 @@ impl Disk {
                 is_directory || is_metadata || path.parent() == RelPath::private("tmp").parent()
             }
         };
-        self.owner.filter(|_| !self.is_shared || path.is_private() && is_record())
+        self.owner.filter(|_| !self.is_shared || (path.is_private() && is_record()))
     }
 
     fn at(root: Arc<OwnedFd>, path: PathBuf) -> Self {
@@ -179,7 +178,8 @@ impl Disk {
             if after.is_empty() {
                 return Ok(opened);
             }
-            (directory, rest) = (Arc::new(opened), after);
+            directory = Arc::new(opened);
+            rest = after;
         }
     }
 
@@ -218,7 +218,8 @@ impl Disk {
     }
 
     fn rename(&self, from: &RelPath, to: &RelPath, flags: RenameFlags) -> io::Result<()> {
-        let ((old_parent, old), (new_parent, new)) = (self.open_parent(from)?, self.open_parent(to)?);
+        let (old_parent, old) = self.open_parent(from)?;
+        let (new_parent, new) = self.open_parent(to)?;
         self.spelling.check_parent(self, from);
         self.spelling.check_parent(self, to);
         os::rename(&old_parent, old, &new_parent, new, flags)?;
@@ -239,7 +240,8 @@ impl Disk {
     /// name and then removes the old name. Creating the link fails if the new name exists. A directory cannot be hard-linked, so it gets a
     /// normal rename, which at worst overwrites an empty directory.
     fn rename_new_fallback(&self, from: &RelPath, to: &RelPath) -> io::Result<()> {
-        let ((there, old), (here, new)) = (self.open_parent(from)?, self.open_parent(to)?);
+        let (there, old) = self.open_parent(from)?;
+        let (here, new) = self.open_parent(to)?;
         if fs::linkat(&there, old, &here, new, AtFlags::empty()).is_ok() {
             return self.remove_file(from);
         }
@@ -286,7 +288,8 @@ impl FileSystem for Disk {
         }
         self.spelling.forget_names_in(directory);
         let opened = self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY)?;
-        let (mut all, mut failed) = (Vec::<(Box<[u8]>, Stat)>::new(), Vec::new());
+        let mut all = Vec::<(Box<[u8]>, Stat)>::new();
+        let mut failed = Vec::new();
         os::for_each_entry(&opened, |name, kind| {
             match os::status_at(&opened, name) {
                 Ok(status) => all.push((name.to_bytes().into(), stat_of(status))),
@@ -336,7 +339,8 @@ impl FileSystem for Disk {
     fn open(&self, path: &RelPath) -> io::Result<File> {
         match self.open_at(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY) {
             Ok(file) => {
-                let (status, file) = (os::status(&file)?, File::from(file));
+                let status = os::status(&file)?;
+                let file = File::from(file);
                 if status.kind != FileType::RegularFile {
                     return Err(not_a_file());
                 }
@@ -375,7 +379,10 @@ impl FileSystem for Disk {
         while !buffer.is_empty() {
             match file.read_at(buffer, offset) {
                 Ok(0) => break,
-                Ok(read) => (buffer, offset) = (&mut buffer[read..], offset + read as u64),
+                Ok(read) => {
+                    buffer = &mut buffer[read..];
+                    offset += read as u64;
+                }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
@@ -643,7 +650,8 @@ pub(crate) fn stat_of(status: Status) -> Stat {
 
 /// Returns timestamps that also set the access time to the present, because exfat-fuse ignores a modification time alone.
 fn times_of(mtime: WallTime) -> Timestamps {
-    let (tv_sec, tv_nsec) = (mtime.0.div_euclid(1_000_000_000), mtime.0.rem_euclid(1_000_000_000));
+    let tv_sec = mtime.0.div_euclid(1_000_000_000);
+    let tv_nsec = mtime.0.rem_euclid(1_000_000_000);
     Timestamps {
         last_access: Timespec { tv_sec: unix_time().as_secs().cast_signed(), tv_nsec: 0 },
         last_modification: Timespec { tv_sec, tv_nsec },

@@ -10,7 +10,8 @@ use crate::merge::RelPath;
 
 /// `opened` is the open `directory`.
 pub(super) fn are_kept(disk: &impl FileSystem, directory: &RelPath, opened: OwnedFd) -> io::Result<bool> {
-    let (own, stat) = (RelPath::private("tmp"), disk.stat(directory)?);
+    let own = RelPath::private("tmp");
+    let stat = disk.stat(directory)?;
     let holds = |mode| disk.set_mode(&own, mode).and_then(|()| Ok(disk.stat(&own)?.mode & 0o777 == mode));
     if !disk.is_source()
         && stat.device == disk.stat(&RelPath::root())?.device

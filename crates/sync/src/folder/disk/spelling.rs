@@ -4,12 +4,12 @@
 //! one file under two names. A rename from `README` to `readme` would then delete both. Therefore [`FileSystem::find`] and
 //! [`FileSystem::list`] compare each name with the directory listing.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{MutexGuard, OnceLock};
 use std::time::Duration;
 
+use netbelt_os::lock::Mutex;
 use tokio::time::Instant;
 
 use crate::folder::{FileSystem, Stat, is_absent};
@@ -135,7 +135,7 @@ impl Spelling {
         let stat = disk.stat(&parent).ok();
         let names = read(&parent)?; // the name may be newer than the cached listing
         let is_there = names.contains(path.name());
-        let stat = stat.filter(|_| names.len() >= MANY_NAMES);
+        let stat = if names.len() >= MANY_NAMES { stat } else { None };
         all.insert(parent, Listing { names, read_at: Instant::now(), stat });
         Ok(is_there)
     }
@@ -199,8 +199,11 @@ mod tests {
     async fn large_directory_is_read_again_only_after_foreign_change_or_expiry() {
         let disk = SimDisk::new(Quirks::default());
         let paths: Vec<_> = (0..100).map(|number| path(&format!("d/{number}"))).collect();
-        [path("d")].iter().chain(&paths).for_each(|path| disk.make_directory(path, 0o755).unwrap());
-        let (spelling, reads) = (Spelling { ignores_case: true.into(), ..Spelling::default() }, Cell::new(0));
+        for path in [path("d")].iter().chain(&paths) {
+            disk.make_directory(path, 0o755).unwrap();
+        }
+        let spelling = Spelling { ignores_case: true.into(), ..Spelling::default() };
+        let reads = Cell::new(0);
         let read = |directory: &RelPath| {
             reads.set(reads.get() + usize::from(!directory.is_root()));
             disk.names(directory).map(BTreeSet::from_iter)

@@ -17,7 +17,8 @@ struct Fixture {
 impl Fixture {
     fn new() -> Self {
         let all = TempDir::new().unwrap();
-        let (root, outside) = (all.path().join("root"), all.path().join("outside"));
+        let root = all.path().join("root");
+        let outside = all.path().join("outside");
         std::fs::create_dir_all(root.join("a/b")).unwrap();
         std::fs::create_dir_all(root.join(".sync/tmp")).unwrap();
         std::fs::create_dir_all(outside.join("b")).unwrap();
@@ -98,7 +99,8 @@ fn directory_is_not_modified_after_being_moved_out_of_root() {
 fn directory_cache_is_invalidated_by_rename() {
     let place = Fixture::new();
     for disk in place.disks() {
-        let (old, new) = (RelPath::private("tmp/1"), RelPath::private("tmp/2"));
+        let old = RelPath::private("tmp/1");
+        let new = RelPath::private("tmp/2");
         let inside = |name| RelPath::private(&format!("tmp/{name}/x"));
         disk.make_directory(&old, 0o755).unwrap();
         drop(disk.create(&inside(1)).unwrap());
@@ -170,7 +172,8 @@ fn read_only_directory_keeps_its_mode_after_write() {
     let disk = Disk::open(&place.root).unwrap();
     std::fs::set_permissions(place.root.join("a/b"), PermissionsExt::from_mode(0o2555)).unwrap();
     run_unprivileged(|| {
-        let (directory, file) = (path("a/b"), path("a/b/file"));
+        let directory = path("a/b");
+        let file = path("a/b/file");
         assert_eq!(disk.create(&file).unwrap_err().kind(), io::ErrorKind::PermissionDenied);
         drop(disk.write_into(&directory, || disk.create(&file)).unwrap());
         assert_eq!(disk.stat(&directory).unwrap().mode, 0o2555);
@@ -199,7 +202,8 @@ fn setuid_and_setgid_bits_are_cleared_on_files() {
 fn new_file_version_inherits_owner_and_attributes() {
     let place = Fixture::new();
     let disk = Disk::open(&place.root).unwrap();
-    let (old, new) = (File::open(place.root.join("file")).unwrap(), disk.create(&path("new")).unwrap());
+    let old = File::open(place.root.join("file")).unwrap();
+    let new = disk.create(&path("new")).unwrap();
     // A POSIX ACL in format version 2, with entries for the owner, user 1, the group, the mask and others.
     let access = [(1_u16, 6_u16, u32::MAX), (2, 4, 1), (4, 4, u32::MAX), (0x10, 4, u32::MAX), (0x20, 0, u32::MAX)];
     let entry = |(tag, rights, id): &(u16, u16, u32)| {
@@ -258,7 +262,8 @@ fn sparse_file_is_copied_exactly() {
     for (range, offset) in [(0..10 << 20, 0), ((5 << 20) - 3..(5 << 20) + 9000, 1), ((5 << 20) + 1..(6 << 20), 4097)] {
         let copy = disk.create(&path("copy")).unwrap();
         disk.copy(&file, range.clone(), &copy, offset).unwrap();
-        let (from, to) = (std::fs::read(place.root.join("holes")), std::fs::read(place.root.join("copy")));
+        let from = std::fs::read(place.root.join("holes"));
+        let to = std::fs::read(place.root.join("copy"));
         assert!(from.unwrap()[range.start as usize..range.end as usize] == to.unwrap()[offset as usize..]);
         disk.remove_file(&path("copy")).unwrap();
     }
@@ -270,8 +275,11 @@ fn sparse_file_is_copied_exactly() {
 #[cfg(target_os = "linux")]
 fn directories_create_alike_unless_one_is_setgid() {
     let root = tempfile::tempdir().unwrap();
-    let (disk, [a, b]) = (Disk::open(root.path()).unwrap(), ["a", "b"].map(|name| RelPath::new(name).unwrap()));
-    [&a, &b].into_iter().for_each(|path| disk.make_directory(path, 0o755).unwrap());
+    let disk = Disk::open(root.path()).unwrap();
+    let [a, b] = ["a", "b"].map(|name| RelPath::new(name).unwrap());
+    for path in [&a, &b] {
+        disk.make_directory(path, 0o755).unwrap();
+    }
     let has_flags = fs::ioctl_getflags(&disk.root).is_ok();
     assert_eq!(disk.creates_alike(&a, &b), has_flags && netbelt_os::has_linux_calls());
     fs::chmod(root.path().join("a"), 0o2755.into()).unwrap();
@@ -322,7 +330,9 @@ fn new_file_gets_the_default_acl_of_its_directory_and_an_update_keeps_its_own() 
     for (number, directory) in ["a", "a/b"].into_iter().enumerate() {
         let temp = RelPath::private(&format!("tmp/{number}"));
         let [arriving, created] = [&temp, &path(&format!("{directory}/own"))].map(|at| disk.create(at).unwrap());
-        [&arriving, &created].into_iter().for_each(|file| disk.set_attributes(file, 0o640, WallTime(0)).unwrap());
+        for file in [&arriving, &created] {
+            disk.set_attributes(file, 0o640, WallTime(0)).unwrap();
+        }
         disk.inherit(&path(directory), &temp);
         assert_eq!((acl_of(&arriving).is_some(), disk.stat(&temp).unwrap().mode), (directory == "a", 0o640));
         assert_eq!(acl_of(&arriving), acl_of(&created), "{directory}");

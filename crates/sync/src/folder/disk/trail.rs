@@ -2,11 +2,11 @@
 //!
 //! Users can move a directory or replace it with a link, so each name is still looked up each time. That is cheaper than opening it.
 
-use netbelt_os::lock::Mutex;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
 use netbelt_os::folder::{search_flags, status, status_at};
+use netbelt_os::lock::Mutex;
 use rustix::fs::{Mode, OFlags, openat};
 use rustix::io::Errno;
 

@@ -19,7 +19,7 @@ pub(super) fn lasting_id(disk: &impl FileSystem, root: &Path) -> Option<u64> {
     let is_on_volume = |at: &&Path| fs::metadata(at).is_ok_and(|found| found.dev() == log.dev());
     let top = path.ancestors().take_while(is_on_volume).last()?;
     // Linux's drivers that invent inode numbers start at 1. NTFS and SMB can lack modes too, but keep their numbers.
-    if netbelt_os::IS_LINUX && fs::metadata(top).ok()?.ino() != 1 || disk.keeps_modes(&RelPath::root()) {
+    if (netbelt_os::IS_LINUX && fs::metadata(top).ok()?.ino() != 1) || disk.keeps_modes(&RelPath::root()) {
         return None;
     }
     if !netbelt_os::IS_LINUX && !netbelt_os::folder::lacks_modes(fs::File::open(root).ok()?, 0).ok()? {

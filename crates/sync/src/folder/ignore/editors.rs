@@ -50,7 +50,8 @@ pub(super) fn originals(name: &[u8], is_directory: bool) -> Vec<Vec<u8>> {
     if is_directory {
         return Vec::from_iter(without_tilde(name).map(<[u8]>::to_vec));
     }
-    let (mut all, mut done) = (originals_of_file(name), 0);
+    let mut all = originals_of_file(name);
+    let mut done = 0;
     for _ in 1..MAX_GENERATIONS {
         let older: Vec<_> = all[done..].iter().flat_map(|name| originals_of_file(name)).collect();
         done = all.len();
@@ -66,7 +67,10 @@ pub(super) fn is_lasting(name: &[u8]) -> bool {
 
 /// If `path` is in a copy of a directory, returns the offset of that directory's name, and the path in the original.
 pub(super) fn in_original_directory(path: &[u8]) -> Option<(usize, Vec<u8>)> {
-    let (parent, name) = path.split_at(memchr::memrchr(b'/', path).filter(|_| path.contains(&b'~'))?);
+    if !path.contains(&b'~') {
+        return None;
+    }
+    let (parent, name) = path.split_at(memchr::memrchr(b'/', path)?);
     let names = || parent.split(|byte| *byte == b'/');
     let first = names().position(|name| without_tilde(name).is_some())?;
     let originals: Vec<_> = names().map(|name| without_tilde(name).unwrap_or(name)).collect();

@@ -43,7 +43,7 @@ pub(super) fn add(root: &Path, directory: &RelPath, level: &mut Level) -> io::Re
 fn add_outer(root: &Path, level: &mut Level) -> io::Result<()> {
     let mut places: Vec<Place<'_>> = Vec::new();
     for name in root.ancestors().filter_map(Path::file_name) {
-        let (relative, prefix) = places.last().map(|it| (it.relative.clone(), it.prefix.clone())).unwrap_or_default();
+        let (relative, prefix) = places.last().map_or_default(|it| (it.relative.clone(), it.prefix.clone()));
         places.push(Place { root, relative: relative.join(".."), prefix: [name.as_bytes(), b"/", &prefix].concat() });
     }
     let Some(top) = places.iter().position(Place::is_synchronised) else { return Ok(()) };

@@ -8,13 +8,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use netbelt_wire::{put_sized, take_sized};
 
 use super::matching::{IgnoreRules, Level, Reason, RuleFile, Skips};
 use super::text::{self, MAX_FILE_BYTES};
 use super::{editors, foreign};
 use crate::folder::{FailedEntry, FileSystem, Kind, Listing, Stat, is_absent};
 use crate::merge::{PRIVATE, RelPath, original_of};
-use netbelt_wire::{put_sized, take_sized};
 
 const MAX_LINKS: usize = 8;
 /// The file in `.sync` with the rules that were last in force.
@@ -50,7 +50,8 @@ impl IgnoreRules {
         mut visit: impl FnMut(&RelPath, Result<&Stat, Reason<'_>>),
     ) -> io::Result<(Self, bool)> {
         let mut is_complete = true;
-        let (mut rules, remembered) = (Self::default(), remembered(disk)?);
+        let mut rules = Self::default();
+        let remembered = remembered(disk)?;
         let mut open = vec![RelPath::root(), Self::local_level()];
         while let Some(directory) = open.pop() {
             let listing = if directory.is_private() { Ok(Listing::default()) } else { disk.list_each(&directory) };
@@ -66,7 +67,7 @@ impl IgnoreRules {
             let paths = names.iter().filter_map(|(name, stat)| Some((directory.join(name).ok()?, stat)));
             let paths: Vec<_> = paths.collect();
             is_complete &= paths.len() == names.len();
-            if directory.is_private() || !paths.is_empty() || directory.is_root() && !failed.is_empty() {
+            if directory.is_private() || !paths.is_empty() || (directory.is_root() && !failed.is_empty()) {
                 let candidates = paths.iter().map(|(path, _)| path);
                 let (mut level, unreadable) = rules.read_level(disk, &directory, candidates, pinned);
                 if let Some(unreadable) = unreadable {
@@ -169,7 +170,8 @@ impl IgnoreRules {
                 }
             }
         }
-        if let Some(root) = disk.real_path().filter(|_| disk.is_source())
+        if let Some(root) = disk.real_path()
+            && disk.is_source()
             && let Err(error) = foreign::add(root, directory, &mut level)
         {
             unreadable = Some(Unreadable { path: directory.clone(), why: error.to_string() });
@@ -179,7 +181,7 @@ impl IgnoreRules {
             let has_line = |lines: &[String]| lines.iter().any(|line| line == Self::BACKUP);
             pinned.map_or_else(|| Self::stored(disk, Self::PINNED_FILE).is_ok_and(|lines| has_line(&lines)), has_line)
         };
-        if disk.is_source() || directory.is_private() && is_backup() {
+        if disk.is_source() || (directory.is_private() && is_backup()) {
             level.adapt_to_backup();
         }
         if (level.includes_git() || self.includes_git(directory))
@@ -222,7 +224,8 @@ fn is_of_other_program(disk: &impl FileSystem, path: &RelPath) -> bool {
 
 /// Returns those `lines` that are not in force in `text`.
 fn missing_lines<'a>(text: &[u8], lines: &'a [String]) -> Vec<&'a String> {
-    let (stored, given) = (last_places(text::lines(text)), last_places(lines.iter().map(String::as_bytes)));
+    let stored = last_places(text::lines(text));
+    let given = last_places(lines.iter().map(String::as_bytes));
     let mut missing = Vec::new();
     for line in lines {
         let opposite = line.strip_prefix('!').map_or_else(|| format!("!{line}"), str::to_owned);
@@ -275,7 +278,7 @@ fn follow_with_copies<'a, F: FileSystem>(
 ) -> Option<Unreadable> {
     let earlier = level.paths.clone();
     let mut unreadable = follow(disk, main, level).err();
-    let is_original = |of: RelPath| of == *main || level.paths.contains(&of) && !earlier.contains(&of);
+    let is_original = |of: RelPath| of == *main || (level.paths.contains(&of) && !earlier.contains(&of));
     let is_copy = |path: &&RelPath| original_of(path).is_some_and(is_original);
     for copy in candidates.into_iter().filter(is_copy).collect::<BTreeSet<_>>() {
         unreadable = unreadable.or(follow(disk, copy, level).err());
@@ -319,7 +322,10 @@ fn follow<F: FileSystem>(disk: &F, first: &RelPath, level: &mut Level) -> Result
 
 /// Returns the path to which a link points, or `None` if that is not a user's path in the synchronised directory.
 fn resolve(link: &RelPath, target: &[u8]) -> Option<RelPath> {
-    let start = link.parent().filter(|_| !target.starts_with(b"/"))?;
+    if target.starts_with(b"/") {
+        return None;
+    }
+    let start = link.parent()?;
     target.split(|byte| *byte == b'/').try_fold(start, |at, name| match name {
         b"" | b"." => Some(at),
         b".." => at.parent(),
@@ -341,10 +347,13 @@ type Remembered = (RelPath, Arc<RuleFile>, bool);
 pub(crate) fn remember<F: FileSystem>(disk: &F, files: &[Remembered]) -> io::Result<()> {
     let mut bytes = BytesMut::new();
     for (directory, file, is_orphan) in files {
-        [directory.as_bytes(), file.path().as_bytes(), file.text()].iter().for_each(|part| put_sized(&mut bytes, part));
+        for part in &[directory.as_bytes(), file.path().as_bytes(), file.text()] {
+            put_sized(&mut bytes, part);
+        }
         bytes.put_u8((*is_orphan).into());
     }
-    let (temp, record) = (RelPath::private("tmp/rules"), RelPath::private(RECORD));
+    let temp = RelPath::private("tmp/rules");
+    let record = RelPath::private(RECORD);
     if disk.find(&temp)?.is_some() {
         disk.remove_file(&temp)?;
     }
@@ -366,7 +375,9 @@ pub(crate) fn remembered<F: FileSystem>(disk: &F) -> io::Result<Vec<Remembered>>
         own.iter().find(|own| own.as_bytes() == path).cloned().or_else(|| RelPath::new(path).ok())
     };
     let next = || {
-        let (directory, file, text) = (path(&mut bytes)?, path(&mut bytes)?, take_sized(&mut bytes).ok()?);
+        let directory = path(&mut bytes)?;
+        let file = path(&mut bytes)?;
+        let text = take_sized(&mut bytes).ok()?;
         let text = netbelt_base::text::decode(&text).ok()?; // the record can have byte-order marks
         Some((directory, RuleFile::new(file, text), bytes.try_get_u8().ok()? == 1))
     };

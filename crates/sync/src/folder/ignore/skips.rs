@@ -47,7 +47,10 @@ impl Skips {
 
     /// Returns the rules that empty `directory`. A mount point and a tag stay, because a restored system needs them.
     pub(super) fn rules(self, disk: &impl FileSystem, directory: &RelPath) -> Option<Foreign> {
-        let parent = directory.parent().filter(|_| !directory.is_private())?;
+        let parent = directory.parent()?;
+        if directory.is_private() {
+            return None;
+        }
         let (origin, text) = if self.mounts && is_mount_point(disk, directory, &parent) {
             (directory.with_suffix(b" (--one-file-system)"), "*".to_owned())
         } else if self.caches {

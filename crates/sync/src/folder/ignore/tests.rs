@@ -290,7 +290,8 @@ fn generated_rules_match_as_in_git() {
         let theirs: BTreeSet<_> = output.split(|byte| *byte == 0).filter_map(|path| path.strip_prefix(b"./")).collect();
         let (rules, _) = IgnoreRules::read(&disk).unwrap();
         for (path, is_directory) in &paths {
-            let (top, nested) = (top.escape_ascii(), nested.escape_ascii());
+            let top = top.escape_ascii();
+            let nested = nested.escape_ascii();
             prop_assert_eq!(rules.is_ignored(path, *is_directory), theirs.contains(path.as_bytes()), "{} with {} and {}", path, top, nested);
         }
     });

@@ -112,14 +112,15 @@ pub(crate) fn matches_name(pattern: &str, name: &[u8]) -> bool {
 pub(super) fn parse(text: &[u8]) -> Vec<Rule> {
     let mut rules = Vec::new();
     for line in text.split(|byte| *byte == b'\n') {
-        let (line, mut start) = (line.strip_suffix(b"\r").unwrap_or(line), 0);
+        let line = line.trim_suffix(b"\r");
+        let mut start = 0;
         // A lone CR ends a line, except in the two spellings of the rule for macOS's file "Icon\r".
         for end in memchr::memchr_iter(b'\r', line).filter(|at| line.get(at + 1).is_some_and(|next| *next != b']')) {
             rules.extend(Rule::new(&line[start..end]));
             start = end + 1;
         }
         let last = &line[start..];
-        rules.extend(Rule::new(if start > 0 { last.strip_suffix(b"\r").unwrap_or(last) } else { last }));
+        rules.extend(Rule::new(if start > 0 { last.trim_suffix(b"\r") } else { last }));
     }
     rules
 }
@@ -137,11 +138,13 @@ fn without_trailing_spaces(line: &[u8]) -> &[u8] {
 
 /// Expands `*.{o,a}` to `*.o` and `*.a`, innermost braces first.
 fn expand_braces(line: String) -> Vec<String> {
-    let (mut open, mut done) = (vec![line], Vec::new());
+    let mut open = vec![line];
+    let mut done = Vec::new();
     while let Some(line) = open.pop() {
         match first_group(&line).filter(|_| open.len() + done.len() < MAX_EXPANSIONS) {
             Some(marks) => {
-                let (head, tail) = (&line[..marks[0]], &line[marks[marks.len() - 1] + 1..]);
+                let head = &line[..marks[0]];
+                let tail = &line[marks[marks.len() - 1] + 1..];
                 let choices = marks.windows(2).take(MAX_EXPANSIONS).map(|pair| &line[pair[0] + 1..pair[1]]);
                 open.extend(choices.map(|choice| format!("{head}{choice}{tail}")));
             }
@@ -159,7 +162,11 @@ fn first_group(line: &str) -> Option<Vec<usize>> {
         match byte {
             b'\\' => drop(bytes.next()),
             b'{' => groups.push(vec![at]),
-            b',' => groups.last_mut().into_iter().for_each(|marks| marks.push(at)),
+            b',' => {
+                if let Some(marks) = groups.last_mut() {
+                    marks.push(at);
+                }
+            }
             b'}' => {
                 if let Some(mut marks) = groups.pop().filter(|marks| marks.len() > 1) {
                     marks.push(at);

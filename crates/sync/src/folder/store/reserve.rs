@@ -66,7 +66,8 @@ pub(crate) fn release_spare(disk: &impl FileSystem) -> bool {
 
 /// Replaces a file in `.sync` atomically and durably. It overwrites a piece, because ext4 may reserve a freed block for root.
 pub(crate) fn write_into_piece(path: &Path, bytes: &[u8]) -> Option<()> {
-    let (own, temp) = (path.parent()?, path.with_added_extension("tmp"));
+    let own = path.parent()?;
+    let temp = path.with_added_extension("tmp");
     // Another process may still be writing a shorter piece.
     let is_whole = |piece: &Path| fs::symlink_metadata(piece).is_ok_and(|stat| stat.len() == PIECE_BYTES);
     let mut pieces = (0..PIECES).rev().map(|number| own.join(format!("reserve/{number}")));

@@ -78,7 +78,7 @@ impl Fixture {
         if let Some(bytes) = self.store.read_content(&self.disk, content).unwrap() {
             return Some(bytes);
         }
-        let live = self.live.as_ref().map(|(_, bytes)| bytes.as_slice()).unwrap_or_default();
+        let live = self.live.as_ref().map_or_default(|(_, bytes)| bytes.as_slice());
         let live: BTreeMap<_, _> =
             manifest(live).ranges().map(|(id, at)| (id, &live[at.start as usize..at.end as usize])).collect();
         let chunks = self.store.manifest(&self.disk, content).unwrap()?.chunks;
@@ -110,7 +110,8 @@ impl std::fmt::Debug for Version {
 fn versions() -> impl Strategy<Value = Vec<Version>> {
     let edit = (0..6u8, any::<prop::sample::Index>(), 0..300_000usize);
     proptest::collection::vec(edit, 2..12).prop_map(|edits| {
-        let (mut versions, mut bytes) = (Vec::<Version>::new(), random("first", 500_000));
+        let mut versions = Vec::<Version>::new();
+        let mut bytes = random("first", 500_000);
         for (number, (kind, at, len)) in edits.into_iter().enumerate() {
             let at = at.index(bytes.len() + 1);
             match kind {
@@ -133,7 +134,9 @@ proptest! {
     #[ignore = "slow"]
     fn garbage_collection_removes_oldest_versions_first(versions in versions(), share in 0..100u64, is_deleted: bool) {
         let mut place = Fixture::new();
-        versions.iter().for_each(|version| place.replace(&version.0));
+        for version in &versions {
+            place.replace(&version.0);
+        }
         if is_deleted {
             place.delete();
         }
@@ -165,7 +168,9 @@ proptest! {
     ) {
         let mut place = Fixture::new();
         let (last, before) = versions.split_last().unwrap();
-        before.iter().for_each(|version| place.replace(&version.0));
+        for version in before {
+            place.replace(&version.0);
+        }
         let content = place.install(&last.0).unwrap();
         if is_manifest_lost {
             let _ = place.disk.remove_file(&item_path(MANIFESTS, content));
@@ -202,7 +207,8 @@ fn store_keeps_only_changed_chunks_after_small_edit() {
 #[test]
 fn damaged_version_is_treated_as_missing() {
     let mut place = Fixture::new();
-    let (small, large) = (b"small".to_vec(), random("large", 100_000));
+    let small = b"small".to_vec();
+    let large = random("large", 100_000);
     for version in [&small, &large, &small] {
         place.replace(version);
     }
@@ -281,7 +287,8 @@ fn hard_linked_file_is_copied_into_store() {
 #[test]
 fn garbage_collection_never_removes_needed_version() {
     let mut place = Fixture::new();
-    let (needed, live) = (random("needed", 300_000), random("live", 300_000));
+    let needed = random("needed", 300_000);
+    let live = random("live", 300_000);
     for version in [&needed, &b"old".to_vec(), &random("old", 300_000), &live] {
         place.replace(version);
     }
@@ -290,7 +297,9 @@ fn garbage_collection_never_removes_needed_version() {
     let needed_ids = BTreeSet::from([needed_id]);
     let is_live = |content| content == live_id;
     let garbage = inventory.garbage(&place.disk, &place.store, WallTime(i64::MAX), 0, &needed_ids, is_live).unwrap();
-    garbage.iter().for_each(|item| place.store.remove(&place.disk, item).unwrap());
+    for item in &garbage {
+        place.store.remove(&place.disk, item).unwrap();
+    }
     assert!(place.restore(needed_id) == Some(needed) && place.store.manifest(&place.disk, live_id).unwrap().is_some());
     assert_eq!(garbage.len(), 3, "two old contents and a manifest");
 }

@@ -59,7 +59,9 @@ impl ByDirectory {
     ) -> io::Result<BTreeSet<Change>> {
         let ignored: Vec<_> =
             self.watches.keys().filter(|path| !path.is_private() && is_ignored(path)).cloned().collect();
-        ignored.iter().for_each(|path| self.unwatch(path));
+        for path in &ignored {
+            self.unwatch(path);
+        }
         let before: BTreeSet<_> = self.watches.keys().cloned().collect();
         self.unwatched.clear();
         self.has_failed = false;
@@ -74,7 +76,8 @@ impl ByDirectory {
         disk: &Disk,
         is_ignored: impl Fn(&RelPath) -> bool,
     ) -> io::Result<BTreeSet<Change>> {
-        let (mut changes, mut moved) = (BTreeSet::new(), BTreeSet::new());
+        let mut changes = BTreeSet::new();
+        let mut moved = BTreeSet::new();
         for Event { watch, kind, name } in self.inotify.read(BUFFER)? {
             if kind == EventKind::Overflow {
                 moved.insert(RelPath::root());
@@ -112,7 +115,9 @@ impl ByDirectory {
             |change: &Change| matches!(change, Change::Path(path) if changes.contains(&Change::Closed(path.clone())));
         changes = changes.iter().filter(|change| !closed(change)).cloned().collect();
         // Remove all old watches before adding new ones. If two directories were swapped, each path still has the watch of the other.
-        moved.iter().for_each(|path| self.unwatch(path));
+        for path in &moved {
+            self.unwatch(path);
+        }
         let mut last = None;
         for path in moved {
             if last.as_ref().is_some_and(|last| path.is_below(last)) {

@@ -78,11 +78,15 @@ fn watcher_reports_every_changed_path() {
                 call => call,
             });
             if is_read {
-                watcher.changes(&disk, |_| false).unwrap().iter().for_each(|change| rescan(&disk, change, &mut known));
+                for change in &watcher.changes(&disk, |_| false).unwrap() {
+                    rescan(&disk, change, &mut known);
+                }
             }
         }
         while has_more(&watcher) {
-            watcher.changes(&disk, |_| false).unwrap().iter().for_each(|change| rescan(&disk, change, &mut known));
+            for change in &watcher.changes(&disk, |_| false).unwrap() {
+                rescan(&disk, change, &mut known);
+            }
         }
         let mut all = Model::new();
         rescan(&disk, &Change::Tree(RelPath::root()), &mut all);
@@ -148,7 +152,8 @@ fn watcher_requests_full_scan_after_queue_overflow() {
     let disk = Disk::open(place.path()).unwrap();
     let mut watcher = Watcher::new(&disk, |_| false).unwrap();
     let queue = std::fs::read_to_string("/proc/sys/fs/inotify/max_queued_events").unwrap();
-    let (one, two) = (path("one"), path("two"));
+    let one = path("one");
+    let two = path("two");
     drop(disk.create(&one).unwrap());
     for _ in 0..=queue.trim().parse::<u32>().unwrap() / 2 {
         disk.rename_new(&one, &two).unwrap();

@@ -22,7 +22,9 @@ fn change(path: RelPath, entry: Option<Entry>) -> Change {
 
 /// Returns a log of three batches, with one, two and one events.
 fn log() -> (Vec<u8>, Vec<Batch>) {
-    let (mut log, mut batches, mut after) = (Vec::new(), Vec::new(), None);
+    let mut log = Vec::new();
+    let mut batches = Vec::new();
+    let mut after = None;
     for names in [&["a"][..], &["b", "b/c"], &["d"]] {
         let changes = names.iter().map(|name| change(path(name), Some(DIRECTORY))).collect();
         let (batch, text) = Batch::write(&key(), myself(), after, WallTime(0), changes);
@@ -55,7 +57,8 @@ fn event_is_written_as_one_json_line() {
         change(path("private"), Some(Entry::Directory { mode: 0o700 })),
     ];
     let (batch, text) = Batch::write(&key(), myself(), Some((11, id(9))), WallTime(1_767_323_046_120_000_000), changes);
-    let (me, ids) = (myself(), batch.events.iter().map(|event| event.id).collect::<Vec<_>>());
+    let me = myself();
+    let ids = batch.events.iter().map(|event| event.id).collect::<Vec<_>>();
     let text = String::from_utf8(text).unwrap();
     let lines: Vec<_> = text.lines().collect();
     let time = r#""time":"2026-01-02T03:04:06.120Z""#;
@@ -90,7 +93,8 @@ fn event_takes_less_than_600_bytes_on_average() {
         let path = path(&format!("{number:060}"));
         Change::new(path, Some(file(content, time)), replaces)
     };
-    let (mut after, mut bytes) = (None, 0);
+    let mut after = None;
+    let mut bytes = 0;
     let mut write_batch = |changes| {
         let (batch, text) = Batch::write(&key(), myself(), after, WallTime(1_767_323_046_120_000_000), changes);
         bytes += text.len();
@@ -195,12 +199,15 @@ fn log_reader_reports_position_of_damaged_line() {
 fn many_changes_are_split_into_several_batches() {
     let mut changes: Vec<_> =
         (0..10_000).map(|number| change(path(&format!("{number:060}")), Some(file(1, 1)))).collect();
-    let (mut after, mut count) = (None, 0);
+    let mut after = None;
+    let mut count = 0;
     while !changes.is_empty() {
         let rest = changes.split_off(Batch::fits(&changes));
         let (batch, text) = Batch::write(&key(), myself(), after, WallTime(0), changes);
         assert!(text.len() < 1_200_000);
-        (after, changes, count) = (batch.events.last().map(|last| (last.seq, last.id)), rest, count + 1);
+        after = batch.events.last().map(|last| (last.seq, last.id));
+        changes = rest;
+        count += 1;
     }
     assert_eq!((after.unwrap().0, count), (10_000, 5));
 }

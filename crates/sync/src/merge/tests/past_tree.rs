@@ -67,7 +67,8 @@ fn old_versions_are_found_across_repeated_renames() {
     let mut versions = Vec::new();
     // Each version is written under another name, and then renamed to "text". The last two versions use the same temporary name.
     for (content, from) in (1..).zip(["draft", "tmp", "tmp"]) {
-        let (time, entry) = (i64::from(content), Some(file(content, 0)));
+        let time = i64::from(content);
+        let entry = Some(file(content, 0));
         versions.push(peer.publish(time, vec![(path(from), entry.clone())]).events[0].id);
         peer.publish(time, vec![(path(from), None)]);
         let replaces = peer.history.tree().heads(&path("text"));

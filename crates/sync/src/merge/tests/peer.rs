@@ -98,7 +98,9 @@ pub(super) fn converge(peers: &mut [Peer]) {
     for _ in 0..2 {
         for to in 0..peers.len() {
             let mut peer = peers[to].clone();
-            peers.iter().for_each(|from| peer.receive_from(from, usize::MAX));
+            for from in peers.iter() {
+                peer.receive_from(from, usize::MAX);
+            }
             peer.install(usize::MAX);
             peers[to] = peer;
         }

@@ -106,7 +106,8 @@ impl World {
                 .filter(|(at, _)| !is_directory(at))
                 .map(|(at, _)| vec![(at.clone(), Some(version(content, time)))]),
             Action::Rename { from, to } => {
-                let (from, to) = (path(PATHS[from]), path(PATHS[to]));
+                let from = path(PATHS[from]);
+                let to = path(PATHS[to]);
                 let is_possible = disk.contains_key(&from) && !disk.contains_key(&to) && !to.is_below(&from);
                 parents(&to).filter(|_| is_possible).map(|mut changes| {
                     for path in [from.clone()].into_iter().chain(disk.below(&from)) {
@@ -119,7 +120,8 @@ impl World {
                 })
             }
             Action::Swap { a, b } => {
-                let (a, b) = (path(PATHS[a]), path(PATHS[b]));
+                let a = path(PATHS[a]);
+                let b = path(PATHS[b]);
                 let both = disk.get(&a).zip(disk.get(&b)).filter(|_| a != b && !is_directory(&a) && !is_directory(&b));
                 both.map(|(at_a, at_b)| vec![(a, Some(at_b.entry.clone())), (b, Some(at_a.entry.clone()))])
             }
@@ -153,14 +155,15 @@ fn check_versions_are_kept(world: &World) -> Result<(), TestCaseError> {
         let is_replaced = events().any(|by| by.change.replaces.contains(&event.id) && had(by));
         // Identical changes share one conflict copy, so deleting that copy removes the file versions of all those changes.
         let is_same = |other: &Event| {
-            let (a, b) = (&event.change, &other.change);
+            let a = &event.change;
+            let b = &other.change;
             a.path == b.path && a.replaces == b.replaces && b.entry.as_ref().is_some_and(|other| other.is_alike(entry))
         };
         let is_settled = events().filter(|other| is_same(other)).any(|other| {
             events().any(|by| by.change.path != other.change.path && by.change.replaces.contains(&other.id) && had(by))
         });
         let places = shown.get(&event.id).map_or(0, Vec::len);
-        let is_well = places == usize::from(!is_replaced) || is_settled && places == 0;
+        let is_well = places == usize::from(!is_replaced) || (is_settled && places == 0);
         prop_assert!(is_well, "{:?} is at {:?}", event, shown.get(&event.id));
     }
     Ok(())

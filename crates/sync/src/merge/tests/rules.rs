@@ -1,6 +1,8 @@
 //! Tests of the conflict rules. The name of a conflict copy shows the content and the device of the losing version. For content 2 from
 //! device 1, the name ends in `sync-conflict-02020202-0101010`.
 
+use std::assert_matches;
+
 use super::super::*;
 use super::peer::{Peer, converge};
 use super::{DIRECTORY, author, file, path};
@@ -38,7 +40,9 @@ fn all_have(peers: &mut [Peer], files: &[(&str, u8)]) {
         .iter()
         .map(|(name, content)| ((*name).to_owned(), Some(*content).filter(|content| *content > 0)))
         .collect();
-    peers.iter().for_each(|peer| assert_eq!((&peer.first_error, peer.files()), (&None, files.clone())));
+    for peer in peers.iter() {
+        assert_eq!((&peer.first_error, peer.files()), (&None, files.clone()));
+    }
 }
 
 #[test]
@@ -52,7 +56,7 @@ fn older_edit_becomes_conflict_copy() {
     assert_eq!(tree.conflicts().collect::<Vec<_>>(), [(&copy, &path("a.txt"))]);
     let events = tree.heads(&copy);
     assert_eq!(tree.why(&copy), Why::Copy { of: path("a.txt"), events: events.clone() });
-    assert!(matches!(tree.why(&path("a.txt")), Why::Won { rule: Rule::Newer, others, .. } if others == events));
+    assert_matches!(tree.why(&path("a.txt")), Why::Won { rule: Rule::Newer, others, .. } if others == events);
 }
 
 #[test]
@@ -70,7 +74,7 @@ fn edit_wins_over_concurrent_delete() {
     edit(&mut peers[0], "a", 2, 10);
     delete(&mut peers[1], "a", 11);
     all_have(&mut peers, &[("a", 2)]);
-    assert!(matches!(peers[0].history.tree().why(&path("a")), Why::Won { rule: Rule::ExistsOverDelete, .. }));
+    assert_matches!(peers[0].history.tree().why(&path("a")), Why::Won { rule: Rule::ExistsOverDelete, .. });
     delete(&mut peers[1], "a", 12);
     all_have(&mut peers, &[]);
 }
@@ -114,7 +118,8 @@ fn file_name_never_gets_two_conflict_suffixes() {
 #[test]
 fn conflict_copy_does_not_overwrite_existing_file() {
     let mut peers = peers(3, "a");
-    let (copy, longer) = ("a.sync-conflict-02020202-0101010", "a.sync-conflict-0202020202020202-0101010");
+    let copy = "a.sync-conflict-02020202-0101010";
+    let longer = "a.sync-conflict-0202020202020202-0101010";
     edit(&mut peers[0], "a", 2, 10);
     edit(&mut peers[1], "a", 3, 11);
     edit(&mut peers[2], copy, 9, 1);
@@ -166,7 +171,7 @@ fn file_becomes_conflict_copy_if_directory_has_its_name() {
         // No event describes `a` as a directory. It is a directory only because `a/b` exists.
         all_have(&mut peers, &[("a", 0), ("a/b", 3), (copy, 2)]);
         assert_eq!(peers[0].disk[&path("a")].entry, DIRECTORY);
-        assert!(matches!(peers[0].history.tree().why(&path("a")), Why::HoldsSomething(events) if events.len() == 1));
+        assert_matches!(peers[0].history.tree().why(&path("a")), Why::HoldsSomething(events) if events.len() == 1);
         if is_deleted {
             delete(&mut peers[1], copy, 12);
             all_have(&mut peers, &[("a", 0), ("a/b", 3)]);
@@ -189,7 +194,7 @@ fn empty_directory_wins_conflict_with_file() {
     peers[1].publish(11, vec![(path("a"), Some(file(2, 11)))]);
     let copy = "a.sync-conflict-02020202-0202020";
     all_have(&mut peers, &[("a", 0), (copy, 2), ("b", 1)]);
-    assert!(matches!(peers[0].history.tree().why(&path("a")), Why::Won { rule: Rule::DirectoryFirst, .. }));
+    assert_matches!(peers[0].history.tree().why(&path("a")), Why::Won { rule: Rule::DirectoryFirst, .. });
     delete(&mut peers[0], "a", 12);
     all_have(&mut peers, &[(copy, 2), ("b", 1)]);
 }

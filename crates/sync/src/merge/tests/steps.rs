@@ -93,7 +93,8 @@ proptest! {
     #[ignore = "slow"]
     fn concurrent_user_edit_is_never_overwritten(have in directory(), want in directory(), nth: prop::sample::Index, is_new: bool) {
         let history = tree(&want);
-        let (seen, mut disk) = (on_disk(&have), on_disk(&have));
+        let seen = on_disk(&have);
+        let mut disk = on_disk(&have);
         let places = if is_new { &want } else { &have };
         let places: Vec<_> = places.keys().filter(|path| {
             let is_open = path.parent().is_some_and(|parent| parent.is_root() || have.get(&parent) == Some(&DIRECTORY));
@@ -118,7 +119,8 @@ proptest! {
 /// Plans the steps to rename `count` files. The closure `files` returns the old and the new name of each file. Returns the number of files
 /// that the plan renames, and the number that it writes from scratch.
 fn count_rename_steps(files: impl Fn(usize) -> (String, Option<String>), count: usize) -> (usize, usize) {
-    let (mut have, mut want) = (BTreeMap::new(), BTreeMap::new());
+    let mut have = BTreeMap::new();
+    let mut want = BTreeMap::new();
     let add = |entries: &mut BTreeMap<_, _>, name: &str, entry: &Entry| {
         let path = path(name);
         entries.extend(path.ancestors().filter(|parent| !parent.is_root()).map(|parent| (parent, DIRECTORY)));
@@ -134,7 +136,8 @@ fn count_rename_steps(files: impl Fn(usize) -> (String, Option<String>), count: 
             add(&mut want, &new, &entry);
         }
     }
-    let (history, mut disk) = (tree(&want), on_disk(&have));
+    let history = tree(&want);
+    let mut disk = on_disk(&have);
     let steps = plan(history.tree(), &disk, &have.keys().chain(want.keys()).cloned().collect());
     for step in &steps {
         apply_step(&mut disk, step.clone()).unwrap();
@@ -162,7 +165,8 @@ fn files_are_not_copied_when_directory_is_renamed() {
 fn old_file_stays_until_its_replacement_is_written() {
     let have = BTreeMap::from([(path("a"), file(1, 1)), (path("b"), file(2, 1))]);
     let want = BTreeMap::from([(path("a"), file(3, 1)), (path("b"), file(2, 1)), (path("c"), file(1, 1))]);
-    let (history, disk) = (tree(&want), on_disk(&have));
+    let history = tree(&want);
+    let disk = on_disk(&have);
     let steps = plan(history.tree(), &disk, &have.keys().chain(want.keys()).cloned().collect());
     let installs = steps.iter().filter_map(|step| match step {
         Step::Install { path, instead_of, .. } => Some((path.to_string(), instead_of.clone())),

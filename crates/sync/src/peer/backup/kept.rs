@@ -44,7 +44,8 @@ fn old_versions<'a>(
         }
     }
     let mut ends = BTreeSet::new();
-    let (mut behind, mut holders) = (BTreeSet::new(), BTreeMap::<_, Vec<_>>::new());
+    let mut behind = BTreeSet::new();
+    let mut holders = BTreeMap::<_, Vec<_>>::new();
     for (position, run) in runs.iter().enumerate() {
         let Some(state) = run.stored() else { continue };
         ends.insert((state.events, position));
@@ -67,7 +68,7 @@ fn old_versions<'a>(
         let is_ignored = rules.is_ignored(&path, false);
         let all = arrived.chain(holders.get(&Some(content)).into_iter().flatten().copied());
         let lacks_it =
-            |run: &Run| run.lacks_ignored && (is_ignored || !run.has_attributes() && IgnoreRules::was_default(&path));
+            |run: &Run| run.lacks_ignored && (is_ignored || (!run.has_attributes() && IgnoreRules::was_default(&path)));
         let runs = all.filter(|position| !lacks_it(&runs[*position])).collect();
         (!forgotten.contains(&content)).then_some(Old { path, time: event.time, content, size, runs })
     })

@@ -14,8 +14,8 @@ use crate::peer::error::Error;
 use crate::peer::home::{Home, read_json, write_json};
 
 const FILE: &str = "limits.json";
-pub const DEFAULT: Keep = Keep { age: Duration::from_secs(30 * 24 * 3600), bytes: Keep::DEFAULT_BYTES };
-const DAY: Duration = Duration::from_secs(24 * 3600);
+pub const DEFAULT: Keep = Keep { age: Duration::from_hours(720), bytes: Keep::DEFAULT_BYTES };
+const DAY: Duration = Duration::from_hours(24);
 /// Minimum interval between two warnings of `sync-peer run` about the same limit.
 pub(in crate::peer) const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
 
@@ -50,7 +50,7 @@ impl Limits {
     }
 
     pub fn stored(home: &Home) -> Result<Self, Error> {
-        let limits = read_json::<Stored>(&home.file(FILE))?.map(|stored| stored.limits).unwrap_or_default();
+        let limits = read_json::<Stored>(&home.file(FILE))?.map_or_default(|stored| stored.limits);
         Ok(Self { max_size: limits.max_size.and_then(|bytes| MaxSize::decode(bytes).given()), ..limits })
     }
 
@@ -125,7 +125,8 @@ impl Months {
     }
 
     pub(in crate::peer) fn warning(self, effect: &str) -> String {
-        let (count, days) = (self.count, self.count * 30.0);
+        let count = self.count;
+        let days = self.count * 30.0;
         format!("in --keep, {count}m means minutes, so {effect}: write {count}min for minutes, or {days}d for months")
     }
 }

@@ -55,7 +55,7 @@ impl Source {
 
     /// Returns true for the same path, and for the same directory under another name.
     pub(in crate::peer) fn is(&self, other: &Self) -> bool {
-        self.path == other.path || self.inode.is_some() && (self.inode, self.device) == (other.inode, other.device)
+        self.path == other.path || (self.inode.is_some() && (self.inode, self.device) == (other.inode, other.device))
     }
 }
 

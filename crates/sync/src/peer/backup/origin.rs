@@ -32,8 +32,8 @@ impl Origin {
     /// Returns the link whose backup has the history of the directory, unless the directory is also synchronised.
     pub fn leading_link(&self) -> Option<&Link> {
         let is_new = |own: &Home| !own.file("index").exists() && own.peers().is_ok_and(|peers| peers.is_empty());
-        let is_in_use = |own: &Home| own.is_running() || !is_new(own) && !own.has_only_backups().unwrap_or(false);
-        self.links.first().filter(|_| !self.own.as_ref().is_some_and(is_in_use))
+        let is_in_use = |own: &Home| own.is_running() || (!is_new(own) && !own.has_only_backups().unwrap_or(false));
+        if !self.own.as_ref().is_some_and(is_in_use) { self.links.first() } else { None }
     }
 
     /// Returns the state that describes the directory.
@@ -74,7 +74,8 @@ impl Origin {
     /// Deletes `top` and the paths below it for `forget`, because a run only reads its source. Ignored paths stay, even if a
     /// link includes them, and so do the source's own backups. Returns the deleted paths.
     pub fn delete(&self, top: &RelPath) -> Result<Vec<RelPath>, Error> {
-        let (home, mut paths) = (self.home(), Vec::new());
+        let home = self.home();
+        let mut paths = Vec::new();
         let mut lines = Vec::new();
         for home in self.homes() {
             lines.extend(IgnoreRules::stored(&home.disk()?, IgnoreRules::PINNED_FILE).map_err(home.read_error())?);
@@ -113,7 +114,9 @@ pub fn links_around(dir: &Path, path: &RelPath) -> Vec<(Link, RelPath)> {
         let Ok(source) = link.home.root.canonicalize() else { continue };
         let inside =
             whole.strip_prefix(&source).ok().and_then(|rest| RelPath::from_slice(rest.as_os_str().as_bytes()).ok());
-        if let Some(inside) = inside.filter(|_| links.iter().all(|(known, _)| known.home.base != link.home.base)) {
+        if links.iter().all(|(known, _)| known.home.base != link.home.base)
+            && let Some(inside) = inside
+        {
             links.push((link, inside));
         }
     }

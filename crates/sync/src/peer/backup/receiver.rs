@@ -1,6 +1,5 @@
 //! A run in a real directory: its lock, its settings and its conversion, around the [`Target`].
 
-use netbelt_os::lock::Mutex;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -10,6 +9,7 @@ use std::time::Duration;
 
 use netbelt_base::file_lock::LockedFile;
 use netbelt_os::disk::flush;
+use netbelt_os::lock::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::identity::Identity;

@@ -63,7 +63,7 @@ impl Timeline {
         let nameless = || Report::begun(reader.head.checked, String::new(), false);
         if let Some(mut report) = reader.unrecorded_run().cloned().or_else(|| is_unrecorded.then(nameless)) {
             // Only the end of a run brings the names of the owners.
-            report.names = states.last().map(|last| last.report.names.clone()).unwrap_or_default();
+            report.names = states.last().map_or_default(|last| last.report.names.clone());
             let number = reader.records.lines().next_back().map_or(1, |(last, _)| last + 1);
             let root = reader.newest_root();
             states.push(TreeRun { number, root, report, ending: Ending::Interrupted, is_kept: true });

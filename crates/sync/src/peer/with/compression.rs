@@ -122,8 +122,8 @@ mod tests {
             (0..100_000_u32).flat_map(|number| number.wrapping_mul(2_654_435_761).to_le_bytes()).collect();
         let sent = [&text[..], &vec![0; INPUT_BYTES], b"end"].concat();
         let (near, far) = tokio::io::duplex(100);
-        let (mut sender, mut receiver) =
-            (Sender::new(near, true).unwrap(), Decompressing::new(BufReader::new(far)).unwrap());
+        let mut sender = Sender::new(near, true).unwrap();
+        let mut receiver = Decompressing::new(BufReader::new(far)).unwrap();
         let mut received = vec![1; sent.len()];
         let send = async {
             for piece in sent.chunks(70_000) {

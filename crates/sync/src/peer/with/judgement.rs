@@ -72,11 +72,11 @@ pub(super) enum Doubt {
 pub(super) fn judge(facts: &Facts, coverage: Option<&Coverage>) -> Verdict {
     let Facts { standing, has_preference, yes_delete, .. } = *facts;
     let may_be_empty = standing == Standing::Indexed || facts.target_is_empty || yes_delete.is_some();
-    if !facts.source_exists || facts.source_is_empty && !may_be_empty {
+    if !facts.source_exists || (facts.source_is_empty && !may_be_empty) {
         return Verdict::RefuseEmpty;
     }
     let has_index = standing == Standing::Indexed;
-    if has_index && !facts.looks_restored || facts.target_is_empty {
+    if (has_index && !facts.looks_restored) || facts.target_is_empty {
         return Verdict::Accept { is_first_meeting: false, doubt: None };
     }
     let Some(coverage @ &Coverage { files, lacking, changed, added, diverged, copied, .. }) = coverage else {
@@ -86,14 +86,14 @@ pub(super) fn judge(facts: &Facts, coverage: Option<&Coverage>) -> Verdict {
     // Servers from one disk image share the identity and most of `/etc`. A single file may have changed just as the last run began.
     let has_diverged = diverged > 1 && 2 * diverged > changed;
     let is_other_server = coverage.names_other_machine
-        || has_diverged && (facts.last_run_is_exact || facts.is_same_directory != Some(true));
+        || (has_diverged && (facts.last_run_is_exact || facts.is_same_directory != Some(true)));
     let is_recognised = facts.is_same_directory.is_some_and(|is_same| is_same || 10 * coverage.matching() >= 9 * files);
     let continues = standing == Standing::OtherHost && is_recognised && !is_other_server && !has_preference;
     let is_first_meeting = !standing.is_known() && !continues;
     let lacks_many = lacking >= MANY_FILES && 3 * lacking > files;
     let is_copy = facts.is_same_directory == Some(false) || 2 * copied > coverage.matching();
     // With a cache, refusals are left to the guard against mass deletions.
-    if !facts.has_guard || yes_delete >= Some(lacking) || has_index && (lacks_many || !is_copy) {
+    if !facts.has_guard || yes_delete >= Some(lacking) || (has_index && (lacks_many || !is_copy)) {
         return Verdict::Accept { is_first_meeting, doubt: None };
     }
 
@@ -103,7 +103,7 @@ pub(super) fn judge(facts: &Facts, coverage: Option<&Coverage>) -> Verdict {
     } else {
         // A directory may hold nothing but the dump of the day.
         let is_rotated = facts.is_same_directory == Some(true) && added >= lacking;
-        lacks_many || 2 * lacking > files && !is_rotated
+        lacks_many || (2 * lacking > files && !is_rotated)
     };
     if is_partial && !has_index {
         return Verdict::RefusePartial;
@@ -114,8 +114,8 @@ pub(super) fn judge(facts: &Facts, coverage: Option<&Coverage>) -> Verdict {
         // The square root lets "a few" grow with the source: 7 of 50 files, and 316 of 100,000.
         (_, Some((count, path)))
             if is_copy
-                && (count >= MANY_FILES && 2 * coverage.replacing < count
-                    || 2 * added < lacking && lacking > files.isqrt()) =>
+                && ((count >= MANY_FILES && 2 * coverage.replacing < count)
+                    || (2 * added < lacking && lacking > files.isqrt())) =>
         {
             Some(Doubt::Incomplete(path))
         }

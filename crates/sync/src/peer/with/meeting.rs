@@ -5,6 +5,8 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use netbelt_base::ssh::Ssh;
+
 use super::messages::{Query, QueryError, in_thread, receive_list, send, send_list};
 use crate::folder::{Disk, FileSystem, IgnoreRules};
 use crate::merge::{ContentId, Entry, RelPath};
@@ -16,7 +18,6 @@ use crate::peer::error::{Error, cannot};
 use crate::peer::home::{Home, entropy};
 use crate::peer::paths::Name;
 use crate::peer::survey::{Survey, Surveyor, Version};
-use netbelt_base::ssh::Ssh;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Preference {
@@ -91,14 +92,15 @@ impl Meeting {
 
     /// Corrects the actions, which must come from a comparison with this preference, for the paths that are set aside or left out.
     pub(super) fn foresee(&mut self, preference: Preference) {
-        let (leaves_out_git, mut replaced) = (self.mixes_git(), None);
+        let leaves_out_git = self.mixes_git();
+        let mut replaced = None;
         for mut action in std::mem::take(&mut self.actions) {
             let is_replaced = replaced.as_ref().is_some_and(|directory| action.path.is_below(directory));
             if action.is_loss && !action.entry.as_ref().is_some_and(Entry::is_directory) {
                 replaced = Some(action.path.clone());
             }
             if preference.side() == Some(action.at)
-                && (is_replaced || self.is_one_sided(&action) && !is_git(&action.path))
+                && (is_replaced || (self.is_one_sided(&action) && !is_git(&action.path)))
             {
                 action = Action { is_loss: true, ..Action::new(&action.path, action.at.other(), None) };
             }
@@ -141,7 +143,9 @@ pub(super) async fn meet(
     [own_role, other_role]: [Role; 2],
     preferred: Option<Where>,
 ) -> Result<Meeting, QueryError> {
-    let (to, from, root) = (&mut ssh.input, &mut ssh.output.0, root.to_owned());
+    let to = &mut ssh.input;
+    let from = &mut ssh.output.0;
+    let root = root.to_owned();
     send(to, &Query::Compare { rules: rules.clone() }).await?;
     let (mut here, surveyor) = in_thread(move || {
         let surveyor = Surveyor::open(&root, &rules)?;
@@ -156,7 +160,8 @@ pub(super) async fn meet(
     };
     here.leave_out_unreadable(&mut there);
 
-    let (own_files, other_files) = (undecided(&here, &there), undecided(&there, &here));
+    let own_files = undecided(&here, &there);
+    let other_files = undecided(&there, &here);
     send_list(to, other_files.iter().cloned().map(Name)).await?;
     let (here, own_rules) = in_thread(move || {
         set_contents(&mut here, &own_files, own_files.iter().map(|file| surveyor.content(file)));
@@ -200,7 +205,8 @@ pub(super) fn apply(home: &Home, local_rules: &[String], losers: &[RelPath]) -> 
         return Ok(());
     }
     let top = RelPath::private(&format!("replaced/{}", format_time(wall_time()).replace(':', "")));
-    let (disk, random) = (home.disk()?, entropy()? as u32);
+    let disk = home.disk()?;
+    let random = entropy()? as u32;
     for path in losers {
         // The rules of a conflict copy stay in force.
         let aside = if IgnoreRules::may_be_at(path) {

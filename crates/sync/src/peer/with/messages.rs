@@ -5,6 +5,8 @@ use std::io;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
+use netbelt_base::line_reader::{Line, LineReader};
+use netbelt_base::threads;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufRead, AsyncWrite, AsyncWriteExt, BufWriter};
@@ -20,8 +22,6 @@ use crate::peer::compare::Direction;
 use crate::peer::engine_thread::Config;
 use crate::peer::error::Error;
 use crate::peer::paths::Name;
-use netbelt_base::line_reader::{Line, LineReader};
-use netbelt_base::threads;
 
 /// Increase this number if earlier releases cannot ignore a change of the messages.
 pub(super) const PROTOCOL: u32 = 1;
@@ -31,7 +31,7 @@ const MAX_LINE: usize = 1 << 20;
 const PIPE_BYTES: usize = 1 << 20;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The limit while the other side reads all its files, or waits for its user. The keepalive messages of ssh detect a dead link.
-pub(super) const LONG_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+pub(super) const LONG_TIMEOUT: Duration = Duration::from_hours(24);
 const MAX_LIST_ITEMS: usize = 50_000_000;
 
 #[derive(Serialize, Deserialize)]
@@ -177,7 +177,8 @@ impl Settings {
 
     pub(super) fn apply(&self, config: Config) -> Config {
         let Self { rate, yes_delete, has_guard, compresses, .. } = *self;
-        let (keep, copies) = (self.keep(), self.copies());
+        let keep = self.keep();
+        let copies = self.copies();
         Config { rate, keep, copies, yes_delete, has_guard, compresses, expects_peer: true, ..config }
     }
 

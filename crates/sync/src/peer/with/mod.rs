@@ -28,7 +28,6 @@ mod selection;
 mod side;
 mod target;
 
-pub use crate::folder::attributes::Omitted;
 pub use continuous::{Continuous, Ending, Observer};
 pub use error::PartnerError;
 pub use meeting::{Answer, Meeting, Preference, Terms};
@@ -37,3 +36,5 @@ pub use partner::{AGENT, BackupEvent, BackupJob, BackupRun, Findings, Partner, P
 pub use restore::{Outcome, Owners, RestoreOptions, Selection};
 pub use side::{Mismatch, check_new};
 pub use target::Target;
+
+pub use crate::folder::attributes::Omitted;

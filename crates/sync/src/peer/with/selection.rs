@@ -91,8 +91,10 @@ fn head(history: &History, path: &RelPath) -> Result<Selected, Error> {
 fn last_run(home: &Home, history: &History, present: &Present, path: &RelPath) -> Option<Selected> {
     // A restore must not depend on the record.
     let Ledger { last, last_ended, .. } = Ledger::read_old(home).ok()?;
-    let (is_continuous, run) = (last?.is_continuous, last_ended?);
-    let (state, disk) = (run.stored()?, home.disk().ok()?);
+    let is_continuous = last?.is_continuous;
+    let run = last_ended?;
+    let state = run.stored()?;
+    let disk = home.disk().ok()?;
     let contents = LazyCell::new(|| present.contents(&disk, &present.unindexed(&disk, history)));
     let lacks_any = |versions: &[(RelPath, Entry)]| {
         versions.iter().any(|(_, entry)| {
@@ -103,7 +105,7 @@ fn last_run(home: &Home, history: &History, present: &Present, path: &RelPath) -
     let end = state.end(history);
     // `sync-peer run` records a run only a moment after each change, and rarely while files keep changing.
     let is_cut = runs::is_cut(home)
-        || is_continuous && end.is_some() && head(history, path).is_ok_and(|head| lacks_any(&head.versions));
+        || (is_continuous && end.is_some() && head(history, path).is_ok_and(|head| lacks_any(&head.versions)));
     if !state.is_latest(history, is_cut) {
         return None;
     }
@@ -123,15 +125,18 @@ fn last_run(home: &Home, history: &History, present: &Present, path: &RelPath) -
         let last = history.events_from(history.count().saturating_sub(1)).next().filter(|_| end.is_some());
         let advice =
             last.map(|event| format!(". For the files of the later run, add --at {:.8}", event.id.to_string()));
-        let (time, advice) = (format_time(run.time), advice.unwrap_or_default());
+        let time = format_time(run.time);
+        let advice = advice.unwrap_or_default();
         tracing::warn!("using the run of {time}, because a later one was cut or is still running{advice}");
     }
     let mut selected = Selected::of_run(&run, end, stored);
     // In a complete run, these files were written after its start.
-    for (path, entry) in unreceived.into_iter().filter(|_| !run.is_complete) {
-        match selected.versions.binary_search_by(|(at, _)| at.cmp(&path)) {
-            Ok(_) => selected.outdated.push(path),
-            Err(at) => selected.versions.insert(at, (path, entry)),
+    if !run.is_complete {
+        for (path, entry) in unreceived {
+            match selected.versions.binary_search_by(|(at, _)| at.cmp(&path)) {
+                Ok(_) => selected.outdated.push(path),
+                Err(at) => selected.versions.insert(at, (path, entry)),
+            }
         }
     }
     Some(selected)
@@ -168,7 +173,8 @@ pub(super) fn reverted_files(
         Some(Moment::At(time)) => time,
         Some(_) => return Err(Error::Rejected("reverted files have no events: pass a time to --at".to_owned())),
     };
-    let (disk, mut files) = (home.disk()?, BTreeMap::new());
+    let disk = home.disk()?;
+    let mut files = BTreeMap::new();
     for line in reverted_versions(&disk).map_err(home.read_error())? {
         if let Ok(path) = RelPath::new(line.path)
             && line.time <= until

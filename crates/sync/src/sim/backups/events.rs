@@ -1,9 +1,9 @@
 //! What happens between two disk calls of a run: time passes, the user works, and faults strike.
 
-use netbelt_os::lock::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_os::lock::Mutex;
 use rustix::io::Errno;
 
 use super::dice::Dice;

@@ -14,9 +14,8 @@ mod promises;
 mod snapshot;
 mod user;
 
-use netbelt_sim::scenario::catch_panic;
-
 pub use figures::Figures;
+use netbelt_sim::scenario::catch_panic;
 use nights::Nights;
 
 /// A property that does not hold.

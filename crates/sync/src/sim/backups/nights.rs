@@ -1,10 +1,10 @@
 //! The sequence of runs and faults of one seed.
 
-use netbelt_os::lock::Mutex;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_os::lock::Mutex;
 use rand_chacha::rand_core::Rng;
 use rustix::io::Errno;
 

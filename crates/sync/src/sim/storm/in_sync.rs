@@ -21,7 +21,8 @@ impl Storm {
             self.open_files[peer] = stat.and_then(|stat| Some((at.clone(), stat.inode, disk.open_to_edit(&at).ok()?)));
         }
         let Some((at, ..)) = self.open_files[peer].clone() else { return };
-        let (seen, text) = (self.texts(peer, &at), self.new_text());
+        let seen = self.texts(peer, &at);
+        let text = self.new_text();
         let _ = self.net.append_unclosed(peer, &at, text.as_bytes());
         let text = text_of(&disk.contents(&at));
         if !seen.contains(&text) {
@@ -49,7 +50,10 @@ impl Storm {
                 // A deleted directory stays on a peer that has ignored files in it.
                 let is_left = text == "/" && ours.history().tree().at(&path(at)).is_none();
                 if !is_ignored(true) && !is_ignored(false) && !is_left {
-                    let (here, there, a, b) = (here.get(at), there.get(at), a + 1, b + 1);
+                    let here = here.get(at);
+                    let there = there.get(at);
+                    let a = a + 1;
+                    let b = b + 1;
                     return Err(format!(
                         "in sync: peer {a} reports it, but has {at} as {here:?}, and peer {b} has {there:?}"
                     ));

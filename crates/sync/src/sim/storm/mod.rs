@@ -14,6 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+use netbelt_sim::faults::{Kind, Tally};
+use netbelt_sim::scenario::{Experiment, Plan, Report, Violation, catch_panic};
+use netbelt_wire::trace::facts::facts;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use rustix::io::Errno;
@@ -25,9 +28,6 @@ use crate::folder::Kind as FileKind;
 use crate::merge::{DeviceId, RelPath};
 use crate::sim::disk::{Backup, Quirks, SimFile};
 use crate::sim::net::{Net, Peer, path, text_of};
-use netbelt_sim::faults::{Kind, Tally};
-use netbelt_sim::scenario::{Experiment, Plan, Report, Violation, catch_panic};
-use netbelt_wire::trace::facts::facts;
 
 /// A power failure, which loses unsynced data.
 const POWER: Kind = Kind::Own("power");
@@ -385,7 +385,9 @@ impl Storm {
         for _ in 0..2 + self.random_below(3) {
             self.collect_notices_and_saves(); // record the completed saves first, because the next edits may delete their files
             self.net.stop(peer, false);
-            (0..self.random_below(4)).for_each(|_| self.edit(peer));
+            for _ in 0..self.random_below(4) {
+                self.edit(peer);
+            }
             self.net.start(peer);
             if self.random_below(2) == 0 {
                 self.net.connect_all();
@@ -424,7 +426,9 @@ impl Storm {
         // copy, because that copy may be obsolete.
         self.must_survive.retain(|text, _| others.contains(text) && !here.contains(text));
         // Flush all disks, so that a later power failure cannot destroy the only remaining copy of a file.
-        self.net.peers.iter().for_each(|peer| peer.disk.settle());
+        for peer in &self.net.peers {
+            peer.disk.settle();
+        }
         let is_elsewhere = self.random_below(2) == 0;
         let lost_power = self.random_below(2) == 0;
         let one = &mut self.net.peers[peer];
@@ -504,10 +508,13 @@ impl Storm {
     /// Performs a random file operation as the user of `peer`. Ignores errors of the disk.
     fn edit(&mut self, peer: usize) {
         let names = if self.has_mounted(peer) && self.random_below(3) == 0 { &ON_MOUNTED[..] } else { &NAMES };
-        let (at, new) = (path(self.one_of(names)), path(self.one_of(names)));
+        let at = path(self.one_of(names));
+        let new = path(self.one_of(names));
         let disk = self.net.peers[peer].disk.editor();
-        let (at, other) = (disk.spelled(&at), disk.spelled(&new));
-        let (existing_kind, seen) = (self.net.kind(peer, &at), self.texts(peer, &at));
+        let at = disk.spelled(&at);
+        let other = disk.spelled(&new);
+        let existing_kind = self.net.kind(peer, &at);
+        let seen = self.texts(peer, &at);
         match self.random_below(16) {
             0 | 1 if existing_kind.is_some() => {
                 let _ = self.net.remove_all(peer, &at);
@@ -552,8 +559,9 @@ impl Storm {
                 }
             }
             8 | 9 if existing_kind == Some(FileKind::File) && self.scheduled_saves[peer].is_none() => {
-                let (text, after, is_in_place) =
-                    (self.new_text(), self.random_below(60) as u64, self.random_below(2) == 0);
+                let text = self.new_text();
+                let after = self.random_below(60) as u64;
+                let is_in_place = self.random_below(2) == 0;
                 self.net.peers[peer].disk.save_after(after, at.clone(), text.as_bytes().to_vec(), is_in_place);
                 self.scheduled_saves[peer] = Some((at, text));
             }
@@ -583,7 +591,9 @@ impl Storm {
         if self.is_mounted {
             self.mount(true);
         }
-        (0..self.net.peers.len()).for_each(|peer| self.net.start(peer));
+        for peer in 0..self.net.peers.len() {
+            self.net.start(peer);
+        }
         self.net.connect_all();
     }
 
@@ -611,7 +621,9 @@ impl Storm {
             if let Some(engine) = &mut self.net.peers[peer].engine {
                 engine.allow_deletes(files);
             }
-            (0..self.net.peers.len()).for_each(|other| self.net.connect(peer, other));
+            for other in 0..self.net.peers.len() {
+                self.net.connect(peer, other);
+            }
         }
     }
 
@@ -619,7 +631,9 @@ impl Storm {
         if let Some(device) = self.forked_device {
             return Err(format!("identity: {device} used a sequence number twice, although no directory was restored"));
         }
-        self.net.peers.iter_mut().for_each(|peer| peer.told.clear());
+        for peer in &mut self.net.peers {
+            peer.told.clear();
+        }
         self.net.run(QUIET_PERIOD);
         for (number, peer) in (1..).zip(&self.net.peers) {
             if let Some(notice) = peer.told.iter().find(|notice| is_change(notice)) {
@@ -642,7 +656,8 @@ impl Storm {
         // A peer may lack a path if its disk cannot store the name. Either the disk ignores case and already has a colliding name, or the
         // disk would apply Unicode normalisation to a directory name in the path, or on a mirror to any name.
         let is_taken = |number: usize, at: &str| {
-            let (Peer { disk, engine, .. }, at) = (&self.net.peers[number - 1], path(at));
+            let Peer { disk, engine, .. } = &self.net.peers[number - 1];
+            let at = path(at);
             let is_directory = |at: &RelPath| {
                 engine.iter().filter_map(|engine| engine.history().tree().at(at)).any(|node| node.entry.is_directory())
             };
@@ -676,7 +691,8 @@ impl Storm {
             let can_differ = |path: &String| waiting.contains(path) || is_taken(number, path) || is_taken(1, path);
             let paths = tree.keys().chain(trees[0].keys()).filter(|path| !can_differ(path));
             for path in paths {
-                let (here, there) = (tree.get(path), trees[0].get(path));
+                let here = tree.get(path);
+                let there = trees[0].get(path);
                 if here != there {
                     return Err(format!("equality: {path} is {here:?} at peer {number}, and {there:?} at peer 1"));
                 }

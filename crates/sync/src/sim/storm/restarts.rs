@@ -70,14 +70,16 @@ impl Storm {
 
     /// Breaks `syncfs` on a peer, sends it many files, and checks that they survive a power failure. Returns false if it was broken before.
     pub(super) fn break_syncfs(&mut self, peer: usize) -> bool {
-        let (disk, sender) = (self.net.peers[peer].disk.peer(), (peer + 1) % self.net.peers.len());
+        let disk = self.net.peers[peer].disk.peer();
+        let sender = (peer + 1) % self.net.peers.len();
         if !disk.can_sync_all(&RelPath::root()) {
             return false;
         }
         disk.break_sync_all();
         let many = path("many");
         for number in 0..MANY {
-            let (at, text) = (path(&format!("many/{number}")), self.new_text());
+            let at = path(&format!("many/{number}"));
+            let text = self.new_text();
             if self.net.kind(sender, &at).is_none() && self.net.save_bytes(sender, &at, text.as_bytes()).is_ok() {
                 self.record_save(sender, &at, text);
             }
@@ -105,9 +107,13 @@ impl Storm {
         self.collect_notices_and_saves();
         self.heal(peer);
         self.net.start(peer);
-        (0..self.net.peers.len()).for_each(|other| self.net.connect(peer, other));
+        for other in 0..self.net.peers.len() {
+            self.net.connect(peer, other);
+        }
         self.wait();
-        (0..self.net.peers.len()).for_each(|other| self.net.cut(peer, other));
+        for other in 0..self.net.peers.len() {
+            self.net.cut(peer, other);
+        }
         self.wait();
         self.collect_notices_and_saves();
         self.net.peers[peer].engine.as_ref().is_some_and(Engine::is_at_rest)
@@ -115,7 +121,8 @@ impl Storm {
 
     fn heal(&mut self, peer: usize) {
         self.net.peers[peer].disk.heal();
-        (self.net.peers[peer].sleeps_until, self.scheduled_saves[peer]) = (Duration::ZERO, None);
+        self.net.peers[peer].sleeps_until = Duration::ZERO;
+        self.scheduled_saves[peer] = None;
     }
 
     fn wait(&mut self) {

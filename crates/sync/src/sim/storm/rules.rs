@@ -36,7 +36,8 @@ impl Storm {
                 self.toggle_rule(peer, &path(SHARED), &name);
             }
             _ => {
-                let (rule, file) = (self.one_of(&PASSING), if file.is_private() { file } else { path(SHARED) });
+                let rule = self.one_of(&PASSING);
+                let file = if file.is_private() { file } else { path(SHARED) };
                 self.toggle_rule(peer, &file, rule.as_bytes());
             }
         }
@@ -64,7 +65,8 @@ impl Storm {
 
     /// Creates a directory as `cp -r` can: first an ignored file, and a moment later the `file` with its rule.
     fn copy_project(&mut self, peer: usize, file: &RelPath) {
-        let (at, text) = (self.new_secret_path(file), self.new_text());
+        let at = self.new_secret_path(file);
+        let text = self.new_text();
         if self.net.save_bytes(peer, &at, text.as_bytes()).is_ok() {
             self.protect(Secret { peer, at: at.clone(), text, relies_on_peers: false });
             self.net.run(Duration::from_millis(self.secrets_rng.next_u64() % 450));
@@ -129,7 +131,8 @@ impl Storm {
     /// Deletes or empties a file with rules, as an editor or git does, and puts the rules back after up to five seconds.
     fn remove_rules_for_a_moment(&mut self, peer: usize, file: &RelPath) {
         let one = &self.net.peers[peer];
-        let (text, mut own) = (one.disk.contents(file), self.secrets.iter().filter(|secret| secret.peer == peer));
+        let text = one.disk.contents(file);
+        let mut own = self.secrets.iter().filter(|secret| secret.peer == peer);
         let has_seen =
             |secret: &Secret| one.engine.iter().all(|engine| engine.ignore_rules().0.is_ignored(&secret.at, false));
         if text.is_empty() || !own.all(has_seen) {
@@ -149,7 +152,8 @@ impl Storm {
 
     /// Removes the line `rule` from a file, or adds it if the file lacks it. Returns false if the file cannot be written.
     fn toggle_rule(&mut self, peer: usize, file: &RelPath, rule: &[u8]) -> bool {
-        let (text, rule) = (self.net.peers[peer].disk.contents(file), [rule, b"\n"].concat());
+        let text = self.net.peers[peer].disk.contents(file);
+        let rule = [rule, b"\n"].concat();
         let others: Vec<_> = text.split_inclusive(|byte| *byte == b'\n').filter(|line| **line != rule).collect();
         let others = others.concat();
         self.write_rules(peer, file, &if others == text { [text, rule].concat() } else { others })
@@ -159,7 +163,8 @@ impl Storm {
         if !file.is_private() {
             return self.net.save_bytes(peer, file, text).is_ok();
         }
-        let (disk, temp) = (self.net.peers[peer].disk.editor(), RelPath::private("ignore.new"));
+        let disk = self.net.peers[peer].disk.editor();
+        let temp = RelPath::private("ignore.new");
         let _ = disk.remove_file(&temp);
         let written = disk.create(&temp).and_then(|new| disk.write_at(&new, text, 0).and_then(|()| disk.sync(&new)));
         let saved = written.and_then(|()| disk.rename_over(&temp, file));
@@ -202,8 +207,10 @@ impl Storm {
             let may_be_lost = self.may_have_lost_contents();
             let Some(engine) = &mut self.net.peers[peer].engine else { continue };
             let lost: BTreeSet<_> = engine.waiting().filter(|at| IgnoreRules::are_at(at)).cloned().collect();
-            for file in lost.iter().filter(|_| may_be_lost) {
-                had_rules |= engine.forget(file).is_ok();
+            if may_be_lost {
+                for file in &lost {
+                    had_rules |= engine.forget(file).is_ok();
+                }
             }
         }
         had_rules

@@ -1,12 +1,12 @@
 //! What can follow a storm: a second one with mirrors, [nights](super::nights) of `once`, or those of a [backup](backups).
 
+use netbelt_sim::scenario::{Plan, catch_panic};
+use netbelt_wire::trace::facts::facts;
 use serde_json::json;
 
 use super::nights::Nights;
 use super::{BACKUP, FAULTS, MIRRORS, RUNS, Storm};
 use crate::sim::backups;
-use netbelt_sim::scenario::{Plan, catch_panic};
-use netbelt_wire::trace::facts::facts;
 
 impl Storm {
     /// Checks that the mirrors end with the files of the first peer.
@@ -14,7 +14,9 @@ impl Storm {
         self.tally.count(MIRRORS);
         self.weights.retain(|(kind, _)| FAULTS.contains(kind));
         self.backups.fill_with(|| None); // they would bring ignore rules back
-        (0..self.net.peers.len()).for_each(|peer| self.net.stop(peer, true));
+        for peer in 0..self.net.peers.len() {
+            self.net.stop(peer, true);
+        }
         self.collect_notices_and_saves();
         self.net.has_mirrors = true;
         self.end_faults();
@@ -49,7 +51,9 @@ impl Storm {
         let mut nights = Nights::after(&mut self.net, seed);
         let busy_runs = catch_panic(|| nights.run_and_check());
         self.net = nights.net;
-        (0..busy_runs?).for_each(|_| self.tally.count(RUNS));
+        for _ in 0..busy_runs? {
+            self.tally.count(RUNS);
+        }
         Ok(())
     }
 }

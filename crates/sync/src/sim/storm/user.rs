@@ -83,7 +83,9 @@ impl User {
     fn bytes(&mut self, size: usize) -> Vec<u8> {
         let mut bytes = vec![0; size];
         self.rng.fill_bytes(&mut bytes);
-        bytes.iter_mut().take(100).for_each(|byte| *byte = b'a' + *byte % 26); // a short content is printed
+        for byte in bytes.iter_mut().take(100) {
+            *byte = b'a' + *byte % 26;
+        } // a short content is printed
         bytes
     }
 
@@ -97,7 +99,8 @@ impl User {
     }
 
     fn any_directory(&mut self, net: &mut Net) -> String {
-        let (top, all) = (TOPS[self.below(TOPS.len())], Self::directories(net));
+        let top = TOPS[self.below(TOPS.len())];
+        let all = Self::directories(net);
         if net.kind(0, &path(top)).is_none() {
             net.peers[0].disk.editor().make_directory(&path(top), 0o755).expect(NO_FAULT);
         }
@@ -196,7 +199,8 @@ impl User {
         if files.is_empty() {
             return self.create(net);
         }
-        let (at, directory) = (path(&files[self.below(files.len())]), self.any_directory(net));
+        let at = path(&files[self.below(files.len())]);
+        let directory = self.any_directory(net);
         let folder = at.parent().filter(|parent| !TOPS.contains(&&*parent.to_string()));
         match (self.below(13), folder) {
             (0 | 1, _) => {
@@ -251,7 +255,7 @@ impl User {
             // A file that was moved and edited between two runs is a new one. Two moves can hide a new file from all scans.
             // So is a file that is saved and moved, because it keeps no inode, date or content.
             let is_it = |(old_at, old): (&String, &String)| {
-                old == text || old_at == at && self.identities.get(old) == Some(file)
+                old == text || (old_at == at && self.identities.get(old) == Some(file))
             };
             let was_stored = stored.iter().any(is_it) && !self.rotated.contains(file) && !self.saved.contains(file);
             if !found.contains(file) && !self.deleted.contains(file) && (was_stored || self.departures <= 1) {

@@ -131,7 +131,7 @@ pub(super) fn rules_in(text: &[u8], path: &Path) -> Result<Vec<Given>, String> {
 
 /// Rejects a rule that would silently ignore nothing.
 pub(super) fn checked(text: &str) -> Result<String, &'static str> {
-    match text.strip_prefix('!').unwrap_or(text) {
+    match text.trim_prefix('!') {
         pattern if pattern.trim().is_empty() => Err("the rule is empty, perhaps because a variable is not set"),
         pattern if pattern.contains(['\n', '\r']) => Err("a rule has one line: repeat the option"),
         pattern if pattern.starts_with("./") || pattern.starts_with("../") => {

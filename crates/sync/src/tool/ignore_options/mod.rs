@@ -8,19 +8,18 @@ mod translate;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use crate::peer::add_rules::check_lines;
-use crate::peer::compare::Direction;
 use clap::Args;
-use netbelt_base::text;
-
-use crate::folder::{IgnoreRules, Skip};
-use crate::tool::remedies::of_sync;
 pub(super) use given::join_signed_rules;
 use given::{CommandLine, Given, Syntax};
-use netbelt_base::escape;
+use netbelt_base::{escape, text};
 use netbelt_cli::Failure;
 pub(super) use translate::Scope;
 use translate::{Line, Translator};
+
+use crate::folder::{IgnoreRules, Skip};
+use crate::peer::add_rules::check_lines;
+use crate::peer::compare::Direction;
+use crate::tool::remedies::of_sync;
 
 /// The limit for all files of `--exclude-file` together.
 const MAX_FILE_BYTES: usize = 256 << 10;

@@ -2,10 +2,9 @@
 
 use std::path::{Component, Path, PathBuf};
 
+use super::given::{Given, Syntax, checked, trimmed};
 use crate::peer::compare::Direction;
 use crate::peer::exclusions;
-
-use super::given::{Given, Syntax, checked, trimmed};
 
 /// The directories to which the rules apply.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -130,7 +129,7 @@ impl<'a> Translator<'a> {
         if let Some(variable) = exclusions::variable(below_home(pattern).unwrap_or(pattern)) {
             return Err(format!("is not expanded: write the value of {variable}, or \\{variable} for that name"));
         }
-        let mut added = path.map(|path| self.lines_below(&path.to_string_lossy())).unwrap_or_default();
+        let mut added = path.map_or_default(|path| self.lines_below(&path.to_string_lossy()));
         let own = match anchored(pattern, self.dir, self.home) {
             Ok(line) => Some(line),
             // The pattern can still match below one of the sources.
@@ -212,7 +211,7 @@ fn anchored(rule: &str, dir: &Path, home: Option<&Path>) -> Result<String, Refus
     let relative = pattern.trim_start_matches('/');
     let absolute = std::path::absolute(dir).ok();
     let real = dir.canonicalize().ok();
-    let is_dir = |at: &&Path| absolute.as_deref() == Some(*at) || real.is_some() && at.canonicalize().ok() == real;
+    let is_dir = |at: &&Path| absolute.as_deref() == Some(*at) || (real.is_some() && at.canonicalize().ok() == real);
     let Some(top) = path.ancestors().filter(is_dir).last() else {
         // `/target` and `/var/cache` are also rules for the top of `dir`.
         let mut names = relative.split_terminator('/');

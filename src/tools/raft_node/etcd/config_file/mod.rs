@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 
-use super::flags::{self, Effect};
 use netbelt_base::escape::escaped;
 use netbelt_cli::{Failure, OrFail, args};
+
+use super::flags::{self, Effect};
 
 mod yaml;
 
@@ -65,7 +66,8 @@ pub(super) struct ConfigFile {
 
 impl ConfigFile {
     pub(super) fn read(path: &str) -> Result<Self, Failure> {
-        let (name, mut bytes) = (escaped(path), Vec::new());
+        let name = escaped(path);
+        let mut bytes = Vec::new();
         let read = File::open(path).and_then(|file| file.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes));
         read.or_local(|| format!("cannot read the configuration file {name}"))?;
         Self::parse(&name, &bytes).map_err(Failure::usage)
@@ -97,7 +99,9 @@ impl ConfigFile {
                 file.add(&key, key.clone(), entry)?;
             }
         }
-        misplaced.iter().try_for_each(|(flag, entry)| file.skip_misplaced(flag, entry))?;
+        for (flag, entry) in &misplaced {
+            file.skip_misplaced(flag, entry)?;
+        }
         Ok(file)
     }
 
@@ -182,7 +186,8 @@ impl ConfigFile {
 
     fn skip_unknown(&mut self, key: &str, entry: &Entry) -> Result<(), String> {
         if let Some(inner) = security_key_in(&entry.value) {
-            let ([clients, peers], inner) = (SECURITY_SECTIONS, escaped(inner));
+            let [clients, peers] = SECURITY_SECTIONS;
+            let inner = escaped(inner);
             let why = format!(
                 "there is no such section, so {inner} would protect nothing. Keys belong at the top level, in {clients} or in {peers}, \
                  and anchors in a section that starts with {ANCHORS}"

@@ -179,7 +179,9 @@ proptest! {
         let text = "\u{feff}max-txn-ops: 0x1_0e3\nx-a: &a {cert-file: \"\\u00e9\"}\npeer-transport-security:\n  <<: *a\n  allowed-cn: [é]";
         let mut bytes = if is_utf16 { text.encode_utf16().flat_map(u16::to_be_bytes).collect() } else { text.as_bytes().to_vec() };
         prop_assert!(ConfigFile::parse("f", &bytes).is_ok());
-        changes.into_iter().for_each(|(index, byte)| *index.get_mut(&mut bytes) = byte);
+        for (index, byte) in changes {
+            *index.get_mut(&mut bytes) = byte;
+        }
         drop(ConfigFile::parse("f", &bytes));
     }
 }

@@ -165,7 +165,8 @@ impl<'a> Reader<'a> {
     fn mapping(&mut self, depth: usize) -> Result<Vec<Entry>, Invalid> {
         let mut entries = Vec::new();
         loop {
-            let (event, line) = (self.next()?, self.line);
+            let event = self.next()?;
+            let line = self.line;
             if matches!(event, Event::MappingEnd { .. }) {
                 return Ok(entries);
             }
@@ -176,7 +177,11 @@ impl<'a> Reader<'a> {
             match self.value(event, depth)? {
                 value if key != "<<" => entries.push(Entry { key, value, line, is_merged: false }),
                 // The first mapping of a list has priority.
-                Value::List(values) => values.into_iter().rev().try_for_each(|one| self.merge(one, &mut entries))?,
+                Value::List(values) => {
+                    for one in values.into_iter().rev() {
+                        self.merge(one, &mut entries)?;
+                    }
+                }
                 value => self.merge(value, &mut entries)?,
             }
         }

@@ -47,7 +47,8 @@ impl Days {
 
     /// Each side edits its own directory, so that no conflict arises.
     fn edit(&mut self, side: &str, directory: &str) {
-        let (root, name) = (self.site.path(side), self.name(directory));
+        let root = self.site.path(side);
+        let name = self.name(directory);
         fs::create_dir_all(root.join(directory)).unwrap();
         match (self.plain.remove(&name), self.below(4)) {
             (Some(_), 0) => fs::remove_file(root.join(name)).unwrap(),
@@ -104,7 +105,8 @@ impl Days {
 
     /// Restores the successful runs. Only a warning allows a run to expire, and never the last two or the last success.
     fn check_runs(&self, backup: &Backup) {
-        let (site, dir) = (&self.site, format!("host/{}", backup.path));
+        let site = &self.site;
+        let dir = format!("host/{}", backup.path);
         let runs: Vec<_> = site.runs(&dir, 0).into_iter().zip(site.runs(&dir, 1)).collect();
         let last_success = runs.iter().rposition(|(_, result)| result != "skipped");
         for (end, copy) in &backup.copies {
@@ -127,8 +129,12 @@ fn combine(seed: u64, count: usize) {
     let mut backups = [Backup::new("nas", ".iso", "--keep 90d"), Backup::new("usb/work", ".log", "--max-size 200KB")];
     for day in 0..count {
         let mut running = (day % 3 == 2).then(|| days.site.start(&format!("run {TWO_WAY}")));
-        (0..12).for_each(|_| days.edit("work", "ours"));
-        (0..3 * day.min(1)).for_each(|_| days.edit("server", "theirs"));
+        for _ in 0..12 {
+            days.edit("work", "ours");
+        }
+        for _ in 0..3 * day.min(1) {
+            days.edit("server", "theirs");
+        }
         days.site
             .run(&running.as_ref().map_or(format!("once {TWO_WAY}"), |_| "wait work --peer server".to_owned()))
             .expect(0);

@@ -99,7 +99,8 @@ fn finish(mut process: Process) -> ProcessResult {
 
 impl<'a> Life<'a> {
     fn new(seed: u64, unshare: Option<&'static str>, totals: &'a mut Totals) -> Self {
-        let (site, mut rng) = (Site::new(), ChaCha8Rng::seed_from_u64(seed));
+        let site = Site::new();
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
         site.shell("mkdir host/disk");
         Self {
             source: Source::new(site.path("work"), ChaCha8Rng::seed_from_u64(rng.next_u64())),
@@ -120,13 +121,15 @@ impl<'a> Life<'a> {
     }
 
     fn install(&mut self, caller: &'a Path, agent: &'a Path) {
-        (self.caller, self.agent) = (caller, agent);
+        self.caller = caller;
+        self.agent = agent;
         fs::remove_file(self.site.path("host/bin/sync-peer")).unwrap();
         symlink(agent, self.site.path("host/bin/sync-peer")).unwrap();
     }
 
     fn start(&self, program: &Path, line: &str) -> Process {
-        let (mut command, home) = (Command::new(program), self.site.path(&format!("homes/{}", self.home)));
+        let mut command = Command::new(program);
+        let home = self.site.path(&format!("homes/{}", self.home));
         fs::create_dir_all(&home).unwrap();
         command.args(line.split_whitespace()).current_dir(&self.site.0);
         command.env("PATH", format!("{}:/usr/bin:/bin", self.site.0.path().display()));
@@ -213,18 +216,22 @@ impl<'a> Life<'a> {
         let mut hidden = (below(&mut self.rng, 2) == 0).then_some(hidden);
         let has_log = below(&mut self.rng, 8) > 0;
 
-        let (start, copy) = (self.source.now(), self.site.path(copy));
+        let start = self.source.now();
+        let copy = self.site.path(copy);
         self.source.phase = self.source.phase.replace("before", "during");
         let rate = if step == Step::Busy { "200KiB" } else { "100KiB" };
         let mut process = self.start(self.caller, &format!("{line} --rate {rate}"));
-        let (mut polls, mut is_busy) = (0, false);
+        let mut polls = 0;
+        let mut is_busy = false;
         eventually("the end of a busy run", || {
             let has_exited = process.has_exited();
             // The remaining changes happen in any case, so that the timing does not change later days.
             let arrived = if has_exited { PHOTOS } else { self.source.photos_in(&copy) };
             let is_ready = has_exited || process.out.text().contains("ready") || arrived > 0;
             while let Some((_, change)) = plan.pop_if(|(photos, _)| is_ready && *photos <= arrived) {
-                hidden.take().into_iter().for_each(|id| self.source.move_file(id));
+                if let Some(id) = hidden.take() {
+                    self.source.move_file(id);
+                }
                 if change == Step::Busy {
                     self.source.change_anything();
                 } else {
@@ -269,8 +276,10 @@ impl<'a> Life<'a> {
 
     /// Ends a run while a new dump is on its way, and the old one is deleted.
     fn cut(&mut self) -> Verdict {
-        let (dump, log) = (self.source.replace_dump(), self.source.append_to_log());
-        let (backup, way) = (self.site.path(BACKUP), below(&mut self.rng, 3));
+        let dump = self.source.replace_dump();
+        let log = self.source.append_to_log();
+        let backup = self.site.path(BACKUP);
+        let way = below(&mut self.rng, 3);
         let mut process = self.start(self.caller, &format!("{BACK_UP} --rate 100KiB"));
         let has_exited = eventually("the first file of a run", || match process.has_exited() {
             false if !self.source.has_arrived(log, &backup) => Err(process.err.text()),
@@ -331,13 +340,15 @@ impl<'a> Life<'a> {
         self.require_notice(&format!("a source of which only {part} is restored"))?;
         self.site.shell("rm -r work; mv lost work");
         // A run that only warns has removed the other files from the backup.
-        (self.inodes, self.may_warn) = (BTreeMap::new(), true);
+        self.inodes = BTreeMap::new();
+        self.may_warn = true;
         self.back_up()
     }
 
     /// Sometimes moves to a new home, back to the first one with its stale cache, or to a new host name.
     fn move_house(&mut self, day: usize) {
-        let (home, host) = (below(&mut self.rng, 6), below(&mut self.rng, 5));
+        let home = below(&mut self.rng, 6);
+        let host = below(&mut self.rng, 5);
         self.home = [day, day, 0].get(home).copied().unwrap_or(self.home);
         // A container has both.
         if host == 0 || home == 0 {
@@ -346,7 +357,9 @@ impl<'a> Life<'a> {
     }
 
     fn take(&mut self, step: Step) -> Verdict {
-        (0..below(&mut self.rng, 5)).for_each(|_| self.source.change_anything());
+        for _ in 0..below(&mut self.rng, 5) {
+            self.source.change_anything();
+        }
         match step {
             Step::Quiet => self.back_up(),
             Step::HiddenEdit => {
@@ -377,7 +390,8 @@ impl<'a> Life<'a> {
     }
 
     fn live(&mut self, seed: u64, previous: Previous, old: &'a Path) -> Verdict {
-        let (mut steps, current) = (self.draw_steps(), Path::new(CURRENT));
+        let mut steps = self.draw_steps();
+        let current = Path::new(CURRENT);
         let upgrade = (previous == Previous::BothUntilUpgrade).then(|| 2 + below(&mut self.rng, 4));
         upgrade.inspect(|day| steps.insert(*day, Step::Quiet));
         match previous {
@@ -413,9 +427,11 @@ impl<'a> Life<'a> {
             self.synchronise()?;
         }
         self.take(step)?;
-        for (end, files) in self.kept.iter().filter(|_| is_last) {
-            let found = self.restore(&format!("--at {end}"))?.0;
-            require(&format!("the run that ended at {end} has changed"), &differences(&found, files))?;
+        if is_last {
+            for (end, files) in &self.kept {
+                let found = self.restore(&format!("--at {end}"))?.0;
+                require(&format!("the run that ended at {end} has changed"), &differences(&found, files))?;
+            }
         }
         Ok(())
     }
@@ -441,7 +457,8 @@ fn live_all(previous: Previous) {
     if unshare.is_none() {
         skip("root or user namespaces, to change the host name");
     }
-    let (mut totals, mut faults) = (Totals::default(), Vec::new());
+    let mut totals = Totals::default();
+    let mut faults = Vec::new();
     let live = |seed: &u64| faults.extend(Life::new(*seed, unshare, &mut totals).live(*seed, previous, &old).err());
     let seeds = Vec::from_iter(seeds(1).inspect(live));
     let Totals { runs, cut, busy, busy_with_0, busy_two_way, busy_two_way_with_0 } = totals;

@@ -39,7 +39,8 @@ pub(super) fn differences(found: &Tree, expected: &Tree) -> Vec<String> {
 impl Run<'_> {
     /// Returns a line for each violation.
     pub(super) fn judge(&self, found: &Tree) -> Vec<String> {
-        let (first, last) = (&self.states[self.start], self.states.last().unwrap());
+        let first = &self.states[self.start];
+        let last = self.states.last().unwrap();
         let mut faults = Vec::new();
         for (&id, File { path, entry }) in &first.files {
             if !self.has_changed(id) {

@@ -54,7 +54,9 @@ impl Source {
     pub(super) fn new(root: PathBuf, rng: ChaCha8Rng) -> Self {
         let directories =
             BTreeSet::from(["texts", SHELVES[0], SHELVES[1], "photos", "dumps", "logs"].map(String::from));
-        directories.iter().for_each(|directory| fs::create_dir_all(root.join(directory)).unwrap());
+        for directory in &directories {
+            fs::create_dir_all(root.join(directory)).unwrap();
+        }
         let states = vec![State { directories, ..State::default() }];
         let mut source = Self { root, states, phase: String::new(), rng, serial: 0, recent: vec![] };
         for _ in 0..7 {
@@ -87,7 +89,8 @@ impl Source {
     }
 
     pub(super) fn change_anything(&mut self) {
-        let (id, size) = (self.pick(), self.size());
+        let id = self.pick();
+        let size = self.size();
         let folder = parent(&self.path(id)).to_owned();
         match below(&mut self.rng, 8) {
             0 => self.edit(id, size),
@@ -117,11 +120,15 @@ impl Source {
 
     /// Edits the photos, and a folder whose files a receiver requests after them. Returns the largest file.
     pub(super) fn load_link(&mut self) -> Id {
-        self.ids(|path| path.starts_with("photos/")).into_iter().for_each(|id| self.edit(id, PHOTO_SIZE));
+        for id in self.ids(|path| path.starts_with("photos/")) {
+            self.edit(id, PHOTO_SIZE);
+        }
         let first = self.pick();
         let folder = parent(&self.path(first)).to_owned();
         let others = self.ids(|path| parent(path) == folder).into_iter().filter(|id| *id != first);
-        others.take(2).for_each(|id| self.edit(id, REPORT_SIZE));
+        for id in others.take(2) {
+            self.edit(id, REPORT_SIZE);
+        }
         self.edit(first, BOOK_SIZE);
         first
     }
@@ -140,7 +147,9 @@ impl Source {
 
     /// Replaces the dump by a large one with another name, and returns that name.
     pub(super) fn replace_dump(&mut self) -> String {
-        self.ids(|path| path.starts_with("dumps/")).into_iter().for_each(|id| self.delete(id));
+        for id in self.ids(|path| path.starts_with("dumps/")) {
+            self.delete(id);
+        }
         let path = format!("dumps/dump-{}", self.next_serial());
         self.create(&path, DUMP_SIZE);
         path
@@ -155,7 +164,8 @@ impl Source {
 
     /// Keeps the size and the date, as a tag editor does.
     pub(super) fn edit_hidden(&mut self, id: Id) {
-        let (path, bytes) = (self.path(id), self.content(0));
+        let path = self.path(id);
+        let bytes = self.content(0);
         let file = fs::File::options().write(true).open(self.root.join(&path)).unwrap();
         let date = file.metadata().unwrap().modified().unwrap();
         file.write_all_at(&bytes, 0).unwrap();
@@ -164,7 +174,8 @@ impl Source {
     }
 
     pub(super) fn move_file(&mut self, id: Id) {
-        let (from, others) = (self.path(id), self.ids(|path| path.starts_with("texts/")));
+        let from = self.path(id);
+        let others = self.ids(|path| path.starts_with("texts/"));
         let neighbour = [id, others[below(&mut self.rng, others.len())]][below(&mut self.rng, 2)];
         let to = format!("{}/file-{}", parent(&self.path(neighbour)), self.next_serial());
         fs::rename(self.root.join(&from), self.root.join(&to)).unwrap();
@@ -174,7 +185,8 @@ impl Source {
     /// Does nothing if the file is deleted.
     pub(super) fn move_folder_of(&mut self, id: Id) {
         let Some(file) = self.states[self.now()].files.get(&id) else { return };
-        let (from, to) = (parent(&file.path).to_owned(), self.folder_name());
+        let from = parent(&file.path).to_owned();
+        let to = self.folder_name();
         fs::rename(self.root.join(&from), self.root.join(&to)).unwrap();
         let state = self.next_state(&format!("move {from} to {to}"));
         for file in state.files.values_mut().filter(|file| parent(&file.path) == from) {
@@ -186,7 +198,8 @@ impl Source {
 
     /// Never truncates, because a run could store the empty file.
     fn edit(&mut self, id: Id, size: usize) {
-        let (path, bytes) = (self.path(id), self.content(size));
+        let path = self.path(id);
+        let bytes = self.content(size);
         fs::File::options().write(true).open(self.root.join(&path)).unwrap().write_all_at(&bytes, 0).unwrap();
         self.note_file(id, &path, &format!("write {} bytes to {path}", bytes.len()));
     }
@@ -199,7 +212,8 @@ impl Source {
     }
 
     fn create_in(&mut self, folder: &str) -> Id {
-        let (path, size) = (format!("{folder}/file-{}", self.next_serial()), self.size());
+        let path = format!("{folder}/file-{}", self.next_serial());
+        let size = self.size();
         self.create(&path, size)
     }
 

@@ -76,7 +76,9 @@ impl Layout {
 
     /// Returns the id of the root, which is the last node.
     fn add_tree(&mut self, pairs: Box<dyn Bucket>) -> u64 {
-        let (mut level, mut first, mut bytes) = (self.nodes.len(), 0, HEADER_BYTES);
+        let mut level = self.nodes.len();
+        let mut first = 0;
+        let mut bytes = HEADER_BYTES;
         for index in 0..pairs.len() {
             let (key, len) = pairs.entry(index);
             let size = ELEMENT_BYTES + key.len() + len;
@@ -84,7 +86,8 @@ impl Layout {
             let padding = bytes.next_multiple_of(PAGE_BYTES) - bytes;
             if size > padding && padding <= bytes / 8 {
                 self.add_node(LEAF, first, first..index, bytes);
-                (first, bytes) = (index, HEADER_BYTES);
+                first = index;
+                bytes = HEADER_BYTES;
             }
             bytes += size;
         }
@@ -124,9 +127,11 @@ impl Layout {
     }
 
     fn encode(&self, node: &Node) -> io::Result<Vec<u8>> {
-        let (pairs, size) = (&self.buckets[node.bucket], (node.header.overflow as usize + 1) * PAGE_BYTES);
+        let pairs = &self.buckets[node.bucket];
+        let size = (node.header.overflow as usize + 1) * PAGE_BYTES;
         let flags = if node.bucket + 1 == self.buckets.len() { IS_BUCKET } else { 0 };
-        let (mut table, mut page) = (Vec::new(), vec![0; size]);
+        let mut table = Vec::new();
+        let mut page = vec![0; size];
         node.header.put(&mut table);
         let mut used = HEADER_BYTES + node.elements.len() * ELEMENT_BYTES;
         for index in node.elements.clone() {
@@ -136,11 +141,15 @@ impl Layout {
             page[used..][..key.len()].copy_from_slice(&key);
             used += key.len();
             if let Some(child) = child {
-                [distance, key.len()].into_iter().for_each(|field| table.put_u32_le(field as u32));
+                for field in [distance, key.len()] {
+                    table.put_u32_le(field as u32);
+                }
                 table.put_u64_le(child.header.id);
             } else {
                 table.put_u32_le(flags);
-                [distance, key.len(), len].into_iter().for_each(|field| table.put_u32_le(field as u32));
+                for field in [distance, key.len(), len] {
+                    table.put_u32_le(field as u32);
+                }
                 pairs.read_value(index, &mut page[used..][..len])?;
                 used += len;
             }

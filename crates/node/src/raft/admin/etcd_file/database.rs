@@ -34,7 +34,8 @@ impl<'a> Database<'a> {
     /// Chooses the newer of the valid meta pages. `len` is the length of the file.
     pub(super) fn open(file: &'a File, len: u64) -> Result<Self, SnapshotError> {
         let read_meta = |page_start: u64| {
-            let (mut bytes, start) = ([0; META_BYTES], page_start + HEADER_BYTES as u64);
+            let mut bytes = [0; META_BYTES];
+            let start = page_start + HEADER_BYTES as u64;
             if start + META_BYTES as u64 <= len {
                 file.read_exact_at(&mut bytes, start)?;
             }
@@ -87,7 +88,8 @@ impl<'a> Database<'a> {
         };
         match bucket.value.get(..BUCKET_BYTES).ok_or(Damaged("a bucket"))?.get_u64_le() {
             0 => {
-                let (page, offset) = (bucket.value.slice(BUCKET_BYTES..), bucket.offset + BUCKET_BYTES as u64);
+                let page = bucket.value.slice(BUCKET_BYTES..);
+                let offset = bucket.offset + BUCKET_BYTES as u64;
                 self.walk_elements(&page, offset, 0, &mut visit_in_order)
             }
             root => self.walk_page(root, 0, &mut visit_in_order),
@@ -99,7 +101,8 @@ impl<'a> Database<'a> {
             return Err(Damaged("a reference to a page"));
         }
         let size = self.meta.page_size as usize;
-        let (mut page, offset) = (vec![0; size], id * size as u64);
+        let mut page = vec![0; size];
+        let offset = id * size as u64;
         self.file.read_exact_at(&mut page, offset)?;
         let header = Header::decode(&page).filter(|header| header.id == id).ok_or(Damaged("the id of a page"))?;
         let pages = self.is_visited[id as usize..].get_mut(..=header.overflow as usize);
@@ -129,7 +132,9 @@ impl<'a> Database<'a> {
                 return Err(Damaged("an element of a page"));
             }
             used = end as usize;
-            let (offset, key, value) = (offset + value, key as usize, value as usize);
+            let offset = offset + value;
+            let key = key as usize;
+            let value = value as usize;
             visit(Pair { key: page.slice(key..value), value: page.slice(value..used), offset, is_bucket })?;
         }
         Ok(())

@@ -69,11 +69,14 @@ pub(super) fn lay_out(
     items: impl Iterator<Item = Result<Item, RestoreError>>,
     spool: File,
 ) -> Result<Layout, ExportError> {
-    let (spool, mut puts, mut offset) = (Arc::new(spool), Vec::new(), 0);
+    let spool = Arc::new(spool);
+    let mut puts = Vec::new();
+    let mut offset = 0;
     let mut writer = BufWriter::with_capacity(256 << 10, &*spool);
     for item in items {
         let item = item?;
-        let (version, bytes) = (item.version(), encode(&key_value(item)));
+        let version = item.version();
+        let bytes = encode(&key_value(item));
         writer.write_all(&bytes).map_err(ExportError::Spool)?;
         puts.push(Spooled { spool: Arc::clone(&spool), version, offset, len: bytes.len() });
         offset += bytes.len() as u64;
@@ -84,7 +87,8 @@ pub(super) fn lay_out(
 }
 
 pub(super) fn write(layout: &Layout, out: &mut dyn Write, progress: Progress<'_>) -> Result<u64, ExportError> {
-    let (mut hasher, mut done) = (Context::new(&SHA256), 0);
+    let mut hasher = Context::new(&SHA256);
+    let mut done = 0;
     for piece in layout.pieces() {
         let piece = piece.map_err(ExportError::Spool)?;
         hasher.update(&piece);

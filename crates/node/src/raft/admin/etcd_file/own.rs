@@ -35,7 +35,8 @@ impl Own {
     /// Returns `None` if the pair is invalid.
     pub(super) fn add(&mut self, key: &[u8], mut value: Bytes) -> Option<()> {
         if key == BACKUP {
-            (self.may_be_stale, self.cluster) = (value.try_get_u8().ok()? != 0, value.try_get_u64().ok());
+            self.may_be_stale = value.try_get_u8().ok()? != 0;
+            self.cluster = value.try_get_u64().ok();
             return Some(());
         }
         let id = LeaseId::new(i64::from_be_bytes(key.try_into().ok()?))?;

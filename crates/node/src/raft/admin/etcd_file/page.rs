@@ -88,8 +88,12 @@ impl Meta {
     pub(super) fn encode(self) -> [u8; META_BYTES] {
         let mut bytes = [0; META_BYTES];
         let mut out = &mut bytes[..];
-        [MAGIC, FORMAT, self.page_size, 0].into_iter().for_each(|field| out.put_u32_le(field));
-        [self.root, 0, NO_FREE_LIST, self.pages, self.transaction].into_iter().for_each(|field| out.put_u64_le(field));
+        for field in [MAGIC, FORMAT, self.page_size, 0] {
+            out.put_u32_le(field);
+        }
+        for field in [self.root, 0, NO_FREE_LIST, self.pages, self.transaction] {
+            out.put_u64_le(field);
+        }
         Self::seal(&mut bytes);
         bytes
     }

@@ -38,7 +38,9 @@ pub(super) struct Revision {
 
 impl Revision {
     pub(super) fn decode(mut bytes: &[u8]) -> Option<Self> {
-        let (main, separator, sub) = (bytes.try_get_u64().ok()?, bytes.try_get_u8().ok()?, bytes.try_get_u64().ok()?);
+        let main = bytes.try_get_u64().ok()?;
+        let separator = bytes.try_get_u8().ok()?;
+        let sub = bytes.try_get_u64().ok()?;
         let is_deletion = bytes == b"t";
         (separator == b'_' && (is_deletion || bytes.is_empty())).then_some(Self { main, sub, is_deletion })
     }

@@ -118,7 +118,9 @@ fn check_hash(file: &File, len: u64, progress: Progress<'_>) -> Result<(), Snaps
     if len % SECTOR_BYTES != HASH_BYTES {
         return Err(SnapshotError::NoHash);
     }
-    let (end, mut hasher, mut buffer) = (len - HASH_BYTES, Context::new(&SHA256), vec![0; BUFFER_BYTES]);
+    let end = len - HASH_BYTES;
+    let mut hasher = Context::new(&SHA256);
+    let mut buffer = vec![0; BUFFER_BYTES];
     for start in (0..end).step_by(BUFFER_BYTES) {
         let part = &mut buffer[..(end - start).min(BUFFER_BYTES as u64) as usize];
         file.read_exact_at(part, start)?;
@@ -136,7 +138,8 @@ impl Scan {
         if ![schema::KEY, schema::META].iter().all(|name| buckets.iter().any(|bucket| bucket.key == name)) {
             return Err(SnapshotError::Foreign);
         }
-        let (mut scan, mut done) = (Self { own: is_own(database, &buckets).then(Own::default), ..Self::default() }, 0);
+        let mut scan = Self { own: is_own(database, &buckets).then(Own::default), ..Self::default() };
+        let mut done = 0;
         for bucket in &buckets {
             scan.hash = crc32c::crc32c_append(scan.hash, &bucket.key);
             database.walk(bucket, &mut |pair| {
@@ -173,7 +176,8 @@ impl Scan {
 
     fn reach(&mut self, revision: u64) {
         if revision > self.revision {
-            (self.revision, self.latest_bytes) = (revision, 0);
+            self.revision = revision;
+            self.latest_bytes = 0;
             self.latest.clear();
         }
     }

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use netbelt_client::Error;
 use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 use crate::net::x509::FileError;
 use crate::raft::admin::upload::Refused;
-use netbelt_client::Error;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {

@@ -18,6 +18,9 @@ use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, TE};
 use hyper::{Request, Uri};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use netbelt_base::escape::escaped;
+use netbelt_base::tcp;
+use netbelt_wire::defaults::REQUEST_TIMEOUT;
 use percent_encoding::percent_decode;
 use rustls::pki_types::ServerName;
 use tokio_rustls::TlsConnector;
@@ -26,9 +29,6 @@ use tokio_util::either::Either;
 use super::error::ImportError;
 use crate::net::x509;
 use crate::raft::etcd::wire::Message;
-use netbelt_base::escape::escaped;
-use netbelt_base::tcp;
-use netbelt_wire::defaults::REQUEST_TIMEOUT;
 
 const PREFIX_BYTES: usize = 5;
 const MAX_MESSAGE_BYTES: usize = 256 << 20;
@@ -75,7 +75,7 @@ impl Connection {
         if *is_tls == Some(true) && tls.is_none() {
             return Err(ImportError::NoAuthority(addr.clone()));
         }
-        let tls = tls.filter(|_| *is_tls != Some(false));
+        let tls = if *is_tls != Some(false) { tls } else { None };
         let open = async {
             let stream = tcp::dial(addr).await?;
             let stream = if let Some(tls) = tls {
@@ -160,7 +160,8 @@ fn check_status(addr: &str, headers: &HeaderMap) -> Result<(), ImportError> {
     let code = headers.get("grpc-status").and_then(|code| code.to_str().ok()?.parse().ok());
     let Some(code) = code.filter(|code| *code != 0) else { return Ok(()) };
     let text = percent_decode(headers.get("grpc-message").map_or(&[], |text| text.as_bytes())).decode_utf8_lossy();
-    let (addr, text) = (addr.to_owned(), escaped(&text).to_string());
+    let addr = addr.to_owned();
+    let text = escaped(&text).to_string();
     Err(if code == UNAVAILABLE {
         ImportError::Unreachable(addr, text)
     } else {

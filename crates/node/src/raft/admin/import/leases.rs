@@ -3,7 +3,6 @@
 //! A copy is renewed until etcd has ended its lease, and then runs out or is revoked at the switch. The deletions of its keys
 //! arrive earlier, through the watch. At the end, each copy gets the time that remains in etcd.
 
-use netbelt_os::lock::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::MutexGuard;
@@ -11,13 +10,14 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use netbelt_client::Client;
+use netbelt_os::lock::Mutex;
 use netbelt_protocols::kv::leases::{LeaseId, SavedLease};
 use tokio::time::{Instant, sleep};
 
 use super::error::ImportError;
 use super::source::Source;
 use super::target::Target;
-use netbelt_client::Client;
 
 const LIST_INTERVAL: Duration = Duration::from_secs(1);
 const RENEW_INTERVAL: Duration = Duration::from_millis(100);

@@ -16,26 +16,26 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+pub use error::ImportError;
+pub use grpc::Endpoint;
+use leases::Leases;
 use netbelt_base::helpers::unix_time;
+use netbelt_client::Client;
+use netbelt_client::tls::Certified;
 use netbelt_protocols::kv::Versioned;
 use netbelt_protocols::kv::leases::{LeaseId, SavedLease};
 use netbelt_protocols::kv::record::{Item, Record};
 use netbelt_protocols::kv::staging::Scope;
 use netbelt_wire::versions::skip_target;
 use serde::Serialize;
-
-use super::upload::{Census, Upload};
-use crate::bulk::writers::{OnDone, leader_first};
-use crate::raft::etcd::messages::{Event, KeyValue};
-pub use error::ImportError;
-pub use grpc::Endpoint;
-use leases::Leases;
-use netbelt_client::Client;
-use netbelt_client::tls::Certified;
 pub use source::Access;
 use source::Source;
 use spool::{Spool, Spooled};
 use target::{Batch, Target, check_size};
+
+use super::upload::{Census, Upload};
+use crate::bulk::writers::{OnDone, leader_first};
+use crate::raft::etcd::messages::{Event, KeyValue};
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Progress {
@@ -65,7 +65,8 @@ pub async fn run(
     let statuses = client.statuses().await;
     let client = &leader_first(client, &statuses);
     let mut target = Target::new(client);
-    let ((cluster_id, has_keys), start) = (target.inspect().await?, source.header().await?);
+    let (cluster_id, has_keys) = target.inspect().await?;
+    let start = source.header().await?;
     if cluster_id == start.cluster_id {
         return Err(ImportError::SameCluster);
     } else if has_keys && !force {
@@ -88,7 +89,8 @@ pub async fn run(
     let progress = Progress { total: census.keys, leases: saved.len(), ..Progress::default() };
     let mut import = Import { source: &source, leases: &leases, target, batch: Batch::default(), progress, report };
 
-    let (sent, skipped) = (Arc::new(AtomicU64::new(0)), skip_target(start.revision.cast_unsigned(), unix_time()));
+    let sent = Arc::new(AtomicU64::new(0));
+    let skipped = skip_target(start.revision.cast_unsigned(), unix_time());
     let counter = Arc::clone(&sent);
     let on_done: OnDone = Arc::new(move |_| _ = counter.fetch_add(1, Ordering::Relaxed));
     let scope = if force { Scope::All } else { Scope::Empty };
@@ -142,8 +144,10 @@ struct Checked {
 }
 
 async fn check(source: &Source, revision: i64) -> Result<Checked, ImportError> {
-    let (mut pages, mut spool) = (source.pages(revision), Spool::new());
-    let (mut census, mut lease_ids) = (Census::default(), source.leases().await?);
+    let mut pages = source.pages(revision);
+    let mut spool = Spool::new();
+    let mut census = Census::default();
+    let mut lease_ids = source.leases().await?;
     while let Some(page) = pages.next().await? {
         for kv in &page {
             check_size(kv)?;
@@ -220,7 +224,9 @@ impl Import<'_> {
     /// Revisions that have already arrived share a request, and each gets a version of its own.
     async fn follow(&mut self, mut revision: i64, switch: impl Future<Output = ()>) -> Result<(), ImportError> {
         let source = self.source;
-        let (mut revisions, mut switch, mut last) = (source.revisions_after(revision), pin!(switch), None);
+        let mut revisions = source.revisions_after(revision);
+        let mut switch = pin!(switch);
+        let mut last = None;
         while last.is_none_or(|last| revision < last) {
             let switched = async { if last.is_some() { std::future::pending().await } else { switch.as_mut().await } };
             let has_writes = !self.batch.changes.is_empty();

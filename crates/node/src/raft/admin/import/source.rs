@@ -7,6 +7,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_base::backoff::Backoff;
+use netbelt_wire::defaults::RECONNECT;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
@@ -21,8 +23,6 @@ use crate::raft::etcd::messages::{
     WatchRequest, WatchResponse,
 };
 use crate::raft::etcd::wire::Message;
-use netbelt_base::backoff::Backoff;
-use netbelt_wire::defaults::RECONNECT;
 
 /// How long a cluster that has answered before may be unavailable.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -59,7 +59,7 @@ pub(super) struct Source {
 
 impl Source {
     pub(super) fn new(access: Access) -> Result<Self, ImportError> {
-        let authority = access.authority.as_deref().filter(|_| !access.skips_verification);
+        let authority = if !access.skips_verification { access.authority.as_deref() } else { None };
         let config = || x509::client::config(authority, access.identity.as_ref()).map(|config| Arc::new(config).into());
         let tls = (authority.is_some() || access.skips_verification).then(config).transpose()?;
         Ok(Self { access, tls, connection: Mutex::default(), cluster_id: OnceLock::new() })
@@ -92,7 +92,9 @@ impl Source {
         &self,
         mut attempt: impl AsyncFnMut(&mut Connection) -> Result<T, ImportError>,
     ) -> Result<T, ImportError> {
-        let (mut untried, mut backoff, mut end) = (self.access.endpoints.len(), Backoff::new(RECONNECT), None);
+        let mut untried = self.access.endpoints.len();
+        let mut backoff = Backoff::new(RECONNECT);
+        let mut end = None;
         loop {
             let error = match async { attempt(&mut self.connection().await?).await }.await {
                 Err(
@@ -184,7 +186,7 @@ impl Pages<'_> {
                     self.pace.record(bytes, start.elapsed());
                     let fitting = (self.pace.bytes() * kvs.len() / bytes.max(1)) as u64;
                     let limit = fitting.cast_signed().clamp(1, (8 * request.limit).min(*PAGE_KEYS.end()));
-                    let next = kvs.last().filter(|_| more).map(|last| [&last.key[..], &[0]].concat());
+                    let next = if more { kvs.last().map(|last| [&last.key[..], &[0]].concat()) } else { None };
                     self.request = next.map(|key| RangeRequest { key: key.into(), limit, ..request });
                     return Ok(Some(kvs));
                 }
@@ -232,7 +234,8 @@ impl Revisions<'_> {
             let request = WatchRequest { create_request, ..WatchRequest::default() };
             self.watch.insert(connection.start("Watch/Watch", &request).await?)
         };
-        let (response, addr) = (watch.next::<WatchResponse>(Duration::MAX).await, watch.addr.to_string());
+        let response = watch.next::<WatchResponse>(Duration::MAX).await;
+        let addr = watch.addr.to_string();
         let response = response.inspect_err(|_| self.watch = None)?;
         if response.compact_revision > 0 {
             return Err(ImportError::Compacted(start_revision));
@@ -243,8 +246,11 @@ impl Revisions<'_> {
             return Err(ImportError::Rejected(addr, UNAUTHENTICATED, why));
         }
         self.events.extend(response.events);
-        if let Some(last) = self.events.back().filter(|_| !response.fragment) {
-            (self.whole, self.received) = (self.events.len(), revision_of(last));
+        if !response.fragment
+            && let Some(last) = self.events.back()
+        {
+            self.whole = self.events.len();
+            self.received = revision_of(last);
         }
         Ok(())
     }

@@ -4,6 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hyper::Method;
+use netbelt_client::http::RESUME_TIME;
+use netbelt_client::http::connection::Response;
+use netbelt_client::request::{Request, is_idempotency_key_rejected, parse};
+use netbelt_client::{Client, ClientName, Error};
 use netbelt_protocols::kv::follow::{Changed, MAX_UPDATES, Update};
 use netbelt_protocols::kv::leases::{LeaseId, SavedLease};
 use netbelt_protocols::kv::lock;
@@ -19,10 +23,6 @@ use crate::bulk::retries;
 use crate::bulk::retries::Retries;
 use crate::raft::admin::upload;
 use crate::raft::etcd::messages::KeyValue;
-use netbelt_client::http::RESUME_TIME;
-use netbelt_client::http::connection::Response;
-use netbelt_client::request::{Request, is_idempotency_key_rejected, parse};
-use netbelt_client::{Client, ClientName, Error};
 
 /// More than the encoding of a change adds to its key and value.
 const CHANGE_BYTES: usize = 64;
@@ -45,7 +45,8 @@ impl Batch {
     /// Takes the key of an event. Its `version` is 0 if it was deleted.
     pub(super) fn add(&mut self, kv: KeyValue) {
         self.bytes += size(&kv);
-        let (revision, writes) = (kv.mod_revision.cast_unsigned(), kv.version.cast_unsigned());
+        let revision = kv.mod_revision.cast_unsigned();
+        let writes = kv.version.cast_unsigned();
         self.changes.push(Changed { revision, key: kv.key, value: kv.value, writes, lease: LeaseId::new(kv.lease) });
     }
 }

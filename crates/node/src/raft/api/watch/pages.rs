@@ -6,11 +6,11 @@ use std::fmt::{Arguments, Write};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{BufMut, Bytes, BytesMut};
-
-use crate::kv::binary::Named;
 use netbelt_protocols::kv::Versioned;
 use netbelt_protocols::kv::changes::{Changes, Gone, Step};
 use netbelt_protocols::kv::record::Record;
+
+use crate::kv::binary::Named;
 
 /// Maximum number of changes that are read for one page. That blocks the node for tens of microseconds.
 pub(super) const WATCH_SCAN_LIMIT: usize = 1000;
@@ -100,7 +100,8 @@ impl Page {
         filter: &Filter,
         from: Cursor,
     ) -> Result<Self, Gone> {
-        let (mut out, mut end) = (BytesMut::new(), from);
+        let mut out = BytesMut::new();
+        let mut end = from;
         let is_match = |step: Step<'_>| step.key().starts_with(&filter.prefix);
         let mut steps = steps.take_while(|step| step.version() <= through).peekable();
         for _ in 0..WATCH_SCAN_LIMIT {
@@ -121,7 +122,8 @@ impl Page {
                     previous: filter.previous.then(|| step.previous()).flatten(),
                     id: is_last.then_some(version),
                 };
-                let (len_before, is_small) = (out.len(), end.piece.is_none() && event.size() <= WATCH_PAGE_BYTES);
+                let len_before = out.len();
+                let is_small = end.piece.is_none() && event.size() <= WATCH_PAGE_BYTES;
                 if is_small {
                     event.put(&mut out, None, usize::MAX);
                 }
@@ -206,7 +208,8 @@ impl Event<'_> {
 
     /// Appends the event, or its rest after the position `at`, until `out` would exceed `limit`. Returns the position if a rest remains.
     fn put(&self, out: &mut BytesMut, mut at: Option<Piece>, limit: usize) -> Option<Piece> {
-        let (version, key) = (self.step.version(), self.step.key());
+        let version = self.step.version();
+        let key = self.step.key();
         let value = self.record.as_ref().map(|record| &record.current.value);
         let text = |out: &mut BytesMut, text: Arguments<'_>| out.write_fmt(text).expect("memory takes all");
         if at.is_none() {
@@ -272,9 +275,6 @@ fn put_value(out: &mut BytesMut, value: &[u8], mut at: Piece, limit: usize) -> O
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
     use netbelt_protocols::kv::entry::Entry;
     use netbelt_protocols::kv::record::Item;
     use netbelt_protocols::kv::request::Request;
@@ -282,7 +282,10 @@ mod tests {
     use netbelt_protocols::kv::txn::{Delete, Op, Put, Span, Txn};
     use netbelt_protocols::kv::{State, Versioned};
     use netbelt_wire::sse::Parser;
+    use proptest::prelude::*;
     use serde_json::{Value, json};
+
+    use super::*;
 
     type Write = (String, Option<Vec<u8>>);
 
@@ -319,7 +322,9 @@ mod tests {
         };
         let mut data = of(step.record().map(|record| record.current.value).as_ref(), step.version());
         data["key"] = str::from_utf8(step.key()).unwrap().into();
-        if let Some(Record { current, .. }) = step.previous().filter(|_| with_previous) {
+        if let Some(Record { current, .. }) = step.previous()
+            && with_previous
+        {
             data["previous"] = of(Some(&current.value), current.version);
         }
         data
@@ -333,10 +338,13 @@ mod tests {
             from in 0u64..4,
             (shared, previous) in any::<(bool, bool)>(),
         ) {
-            let (state, filter) = (state_after(&txns), Filter { prefix: Bytes::from_static(b"a"), previous });
+            let state = state_after(&txns);
+            let filter = Filter { prefix: Bytes::from_static(b"a"), previous };
             let changes = state.store().changes();
             let through = changes.latest().saturating_sub(1);
-            let (mut pages, mut at, mut parser) = (Pages::default(), Cursor::after(from.min(through)), Parser::new(1 << 20));
+            let mut pages = Pages::default();
+            let mut at = Cursor::after(from.min(through));
+            let mut parser = Parser::new(1 << 20);
             let mut received = Vec::new();
             while at.after < through {
                 let page = pages.next(changes, up_to(through), &filter, at, shared).unwrap();
@@ -377,10 +385,12 @@ mod tests {
     #[test]
     fn watchers_share_cache_even_if_start_versions_differ() {
         let all: Vec<_> = (0..1000).map(|number| [(format!("k{number}"), Some(vec![b'v']))].into()).collect();
-        let (changes, mut pages) = (state_after(&all).store().changes().clone(), Pages::default());
+        let changes = state_after(&all).store().changes().clone();
+        let mut pages = Pages::default();
         let prefix = Filter { prefix: Bytes::new(), previous: false };
         let mut places_from = |after| {
-            let (mut at, mut places) = (Cursor::after(after), Vec::new());
+            let mut at = Cursor::after(after);
+            let mut places = Vec::new();
             while at.after < 1000 {
                 at = pages.next(&changes, up_to(1000), &prefix, at, true).unwrap().end;
                 places.push(at);

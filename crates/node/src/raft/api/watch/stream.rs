@@ -5,6 +5,10 @@ use std::mem;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use netbelt_protocols::kv::Gone;
+use netbelt_protocols::kv::txn::Span;
+use netbelt_wire::defaults::CLIENT_STALL;
+use netbelt_wire::{mutant, sse};
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -14,11 +18,6 @@ use super::pages::{Cursor, Filter, Pages, Versions};
 use crate::http::exchange::events::{self, WATCH_KEEP_ALIVE};
 use crate::raft::watch::{CatchUp, Hub, Next, ROUND_WORK, Registry, Served, Stream, Turn};
 use crate::reply::BrokenOff;
-use netbelt_protocols::kv::Gone;
-use netbelt_protocols::kv::txn::Span;
-use netbelt_wire::defaults::CLIENT_STALL;
-use netbelt_wire::mutant;
-use netbelt_wire::sse;
 
 /// Maximum number of watchers served in one round, which takes about half a millisecond. The state machine can run between rounds.
 const WATCH_TURNS: usize = 32;
@@ -77,7 +76,8 @@ impl Hub<Watcher> {
             return None;
         }
         self.skip_unwatched(published);
-        let (span, cursor) = (Span::prefix(filter.prefix.clone()), Cursor::after(after));
+        let span = Span::prefix(filter.prefix.clone());
+        let cursor = Cursor::after(after);
         let id = self.open(|id| Watcher {
             id,
             filter,
@@ -239,7 +239,8 @@ impl Watcher {
     /// Returns the next page or keep-alive, or no bytes.
     fn encode(&mut self, turn: &mut Turn<'_, Shared>) -> Result<Bytes, Gone> {
         let Some(last_send) = self.last_send else { return Ok(events::keep_alive(self.cursor.after)) };
-        let (scanned, group) = (turn.registry.scanned, turn.registry.index.group(&self.span));
+        let scanned = turn.registry.scanned;
+        let group = turn.registry.index.group(&self.span);
         let mut versions = Versions { through: scanned, only: None };
         match group.next(
             (turn.store, scanned),
@@ -271,13 +272,14 @@ impl Watcher {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::raft::api::watch::pages::WATCH_SCAN_LIMIT;
     use netbelt_protocols::kv::entry::Entry;
     use netbelt_protocols::kv::request::Request;
     use netbelt_protocols::kv::txn::{Delete, Op, Put, Txn};
     use netbelt_protocols::kv::{Operation, SessionRequest, State};
     use proptest::prelude::*;
+
+    use super::*;
+    use crate::raft::api::watch::pages::WATCH_SCAN_LIMIT;
 
     fn changes(keys: &[&str]) -> State {
         let mut state = State::default();
@@ -332,7 +334,8 @@ mod tests {
 
     #[test]
     fn watcher_gets_only_changes_with_its_prefix() {
-        let (mut hub, all) = (Hub::for_events(), changes(&["a/1", "b/1", "a/2", "b/2", "a/3", "a"]));
+        let mut hub = Hub::for_events();
+        let all = changes(&["a/1", "b/1", "a/2", "b/2", "a/3", "a"]);
         let (mut a, _) = join(&mut hub, "a/", 0, 0);
         let (mut b, _) = join(&mut hub, "b/", 1, 0);
         let (mut other, _) = join(&mut hub, "a/4", 0, 0);
@@ -350,9 +353,11 @@ mod tests {
 
     #[test]
     fn watcher_skips_long_series_of_unrelated_changes() {
-        let (mut hub, mut keys) = (Hub::for_events(), vec!["other"; 3 * WATCH_SCAN_LIMIT]);
+        let mut hub = Hub::for_events();
+        let mut keys = vec!["other"; 3 * WATCH_SCAN_LIMIT];
         keys.push("mine");
-        let (through, all) = (keys.len() as u64, changes(&keys));
+        let through = keys.len() as u64;
+        let all = changes(&keys);
         let (mut receiver, _) = join(&mut hub, "mine", 0, 0);
         assert_eq!(ids(&run_until_idle(&mut hub, &mut [&mut receiver], &all, 0)[0]), ["0"]);
         assert_eq!(ids(&run_until_idle(&mut hub, &mut [&mut receiver], &all, through)[0]), [through.to_string()]);
@@ -361,7 +366,8 @@ mod tests {
     #[test]
     fn resuming_watcher_gets_its_scattered_changes_in_one_page() {
         let keys = [vec!["mine"], vec!["other"; WATCH_SCAN_LIMIT]].concat().repeat(8);
-        let (mut hub, mut all) = (Hub::for_events(), changes(&[]));
+        let mut hub = Hub::for_events();
+        let mut all = changes(&[]);
         all.keep_history(1 << 30);
         set(&mut all, &keys);
         let through = all.store().version();
@@ -395,15 +401,20 @@ mod tests {
             txns in prop::collection::vec(txn(), 20..50),
             watchers in prop::collection::vec(("[ab][01]?", any::<bool>(), 0..10_u64), 1..5),
         ) {
-            let (mut hub, mut state) = (Hub::for_events(), State::default());
+            let mut hub = Hub::for_events();
+            let mut state = State::default();
             let txns = txns.into_iter().map(|success| Request::Txn(Txn { success, ..Txn::default() }));
             for request in [Request::Switch].into_iter().chain(txns) {
                 state.apply_entry(Entry::Request(None, request), false);
             }
-            let (through, mut receivers, mut expected) = (state.store().version(), Vec::new(), Vec::new());
+            let through = state.store().version();
+            let mut receivers = Vec::new();
+            let mut expected = Vec::new();
             for (prefix, previous, after) in watchers {
-                let (filter, (parts, receiver)) = (Filter { prefix: prefix.into(), previous }, mpsc::channel(1));
-                let (mut cursor, mut bytes) = (Cursor::after(after), events::keep_alive(after).to_vec());
+                let filter = Filter { prefix: prefix.into(), previous };
+                let (parts, receiver) = mpsc::channel(1);
+                let mut cursor = Cursor::after(after);
+                let mut bytes = events::keep_alive(after).to_vec();
                 while cursor.after < through {
                     let all = Versions { through, only: None };
                     let page = Pages::default().next(state.store().changes(), all, &filter, cursor, false).unwrap();
@@ -421,7 +432,8 @@ mod tests {
 
     #[test]
     fn watcher_is_disconnected_if_it_stops_reading() {
-        let (mut hub, all) = (Hub::for_events(), changes(&["a"; 100]));
+        let mut hub = Hub::for_events();
+        let all = changes(&["a"; 100]);
         let (stalled, abort) = join(&mut hub, "", 0, 0);
         let (mut active, _) = join(&mut hub, "", 0, 0);
         let received = run_until_idle(&mut hub, &mut [&mut active], &all, 100);
@@ -435,7 +447,8 @@ mod tests {
 
     #[test]
     fn watcher_can_start_at_future_version() {
-        let (mut hub, all) = (Hub::for_events(), changes(&["a"; 9]));
+        let mut hub = Hub::for_events();
+        let all = changes(&["a"; 9]);
         let (mut receiver, _) = join(&mut hub, "", 5, 2);
         assert_eq!(ids(&run_until_idle(&mut hub, &mut [&mut receiver], &all, 4)[0]), ["5"]);
         assert_eq!(ids(&run_until_idle(&mut hub, &mut [&mut receiver], &all, 7)[0]), ["6", "7"]);
@@ -458,7 +471,8 @@ mod tests {
 
     #[test]
     fn only_quiet_watcher_resumes_below_the_history() {
-        let (mut hub, mut state) = (Hub::for_events(), changes(&["a", "b"]));
+        let mut hub = Hub::for_events();
+        let mut state = changes(&["a", "b"]);
         state.keep_history(0);
         set(&mut state, &["b", "c", "a"]);
         let [(mut a, _), (mut b, _)] = ["a", "b"].map(|prefix| join(&mut hub, prefix, 2, 5));
@@ -468,7 +482,8 @@ mod tests {
 
     #[test]
     fn hub_holds_trimmed_changes_until_they_are_sent() {
-        let (mut hub, mut state) = (Hub::for_events(), changes(&[]));
+        let mut hub = Hub::for_events();
+        let mut state = changes(&[]);
         state.keep_history(0);
         state.allow_holds(1 << 20);
         let (mut receiver, _) = join(&mut hub, "a", 0, 0);
@@ -485,7 +500,8 @@ mod tests {
 
     #[test]
     fn ended_stream_gives_position_without_unsent_changes() {
-        let (mut hub, all) = (Hub::for_events(), changes(&["a", "b", "b", "b"]));
+        let mut hub = Hub::for_events();
+        let all = changes(&["a", "b", "b", "b"]);
         let (mut idle, _) = join(&mut hub, "a", 0, 0);
         run_until_idle(&mut hub, &mut [&mut idle], &all, 1);
         hub.scan(all.store().changes(), 4);
@@ -500,7 +516,8 @@ mod tests {
 
     #[test]
     fn late_watcher_catches_up_over_more_runs_than_its_group_remembers() {
-        let (mut hub, all) = (Hub::for_events(), changes(&["a", "b", "b"].repeat(400)));
+        let mut hub = Hub::for_events();
+        let all = changes(&["a", "b", "b"].repeat(400));
         let (mut early, _) = join(&mut hub, "a", 0, 0);
         let expected = run_until_idle(&mut hub, &mut [&mut early], &all, 1200);
         assert_eq!(ids(&expected[0]).len(), 401);
@@ -510,7 +527,8 @@ mod tests {
 
     #[test]
     fn idle_watcher_gets_its_position_as_keep_alive_and_then_further_changes() {
-        let (mut hub, all) = (Hub::for_events(), changes(&["b", "b", "a"]));
+        let mut hub = Hub::for_events();
+        let all = changes(&["b", "b", "a"]);
         let (mut receiver, _) = join(&mut hub, "a", 0, 0);
         assert_eq!(ids(&run_until_idle(&mut hub, &mut [&mut receiver], &all, 2)[0]), ["0"]);
         let late = Instant::now() + WATCH_KEEP_ALIVE;

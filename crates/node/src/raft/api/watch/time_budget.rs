@@ -56,10 +56,13 @@ mod tests {
 
     #[test]
     fn watchers_get_limited_share_of_cpu_time() {
-        let (mut credit, mut now, mut spent) = (TimeBudget::default(), Duration::ZERO, Duration::ZERO);
+        let mut credit = TimeBudget::default();
+        let mut now = Duration::ZERO;
+        let mut spent = Duration::ZERO;
         while now < Duration::from_secs(10) {
             let turn = Duration::from_micros(700);
-            (now, spent) = (now + turn, spent + turn);
+            now += turn;
+            spent += turn;
             now += credit.charge(turn, now).unwrap_or_default();
         }
         let share = now.as_secs_f64() / spent.as_secs_f64();

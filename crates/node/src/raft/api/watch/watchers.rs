@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use netbelt_protocols::kv::StoreNode;
+use netbelt_protocols::kv::holds::Hold;
+use netbelt_wire::defaults::MAX_WATCHERS;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -14,9 +17,6 @@ use crate::http::exchange::events;
 use crate::net::driver::{Handle, Stopped};
 use crate::raft::watch::{Engine, Follower, Hub};
 use crate::reply::{Refusal, Reply};
-use netbelt_protocols::kv::StoreNode;
-use netbelt_protocols::kv::holds::Hold;
-use netbelt_wire::defaults::MAX_WATCHERS;
 
 /// State that all watchers of a node share.
 #[derive(Debug)]
@@ -35,7 +35,8 @@ impl Watchers {
         published_version: watch::Receiver<u64>,
         shutdown: CancellationToken,
     ) -> Self {
-        let (engine, time_spent) = (Engine::new(Hub::for_events()), TimeSpent::default());
+        let engine = Engine::new(Hub::for_events());
+        let time_spent = TimeSpent::default();
         let follower = Follower { engine: Arc::clone(&engine), machine: node, published: published_version.clone() };
         let task = shutdown.clone().run_until_cancelled_owned(follow(follower, time_spent.clone()));
         let stopping = Arc::clone(&engine);
@@ -80,7 +81,8 @@ impl Watchers {
     ) -> Result<Reply, Refusal> {
         let (parts, body) = mpsc::channel(1);
         let cut = CancellationToken::new();
-        let (connection, published) = (Connection { parts, abort: cut.clone() }, self.published_version());
+        let connection = Connection { parts, abort: cut.clone() };
+        let published = self.published_version();
         self.engine
             .with_hub(|hub| hub.join(filter, after, connection, published).map(|()| hub.adopt(hold)))
             .ok_or(Stopped)?;
@@ -90,7 +92,8 @@ impl Watchers {
 
 /// Runs the engine within its share of the time, until the machine stops.
 async fn follow(mut follower: Follower<Watcher>, spent: TimeSpent) {
-    let (clock, mut budget) = (Clock::start(), TimeBudget::default());
+    let clock = Clock::start();
+    let mut budget = TimeBudget::default();
     loop {
         let until_review = follower.engine.hub().review(Instant::now());
         let Ok(took) = follower.step(sleep(until_review)).await else { return };

@@ -24,7 +24,8 @@ impl Dispatcher {
         let (published, shutdown) = node.watchers.publication();
         let this = Arc::clone(&dispatcher);
         tokio::spawn(shutdown.run_until_cancelled_owned(async move {
-            let (engine, machine) = (Arc::clone(&this.engine), node.machine.handle.clone());
+            let engine = Arc::clone(&this.engine);
+            let machine = node.machine.handle.clone();
             let mut follower = Follower { engine, machine, published };
             while follower.step(std::future::pending::<()>()).await.is_ok() {}
         }));

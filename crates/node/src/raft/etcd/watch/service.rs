@@ -30,7 +30,8 @@ pub(in crate::raft::etcd) fn serve(etcd: &Arc<Etcd>, call: Call) -> Reply {
     if let Some(removal) = etcd.node.outages.reported(Kind::Removed) {
         return call.fail(removal.into());
     }
-    let (bell, fatal_outage) = (Arc::new(Notify::new()), call.fatal_outage());
+    let bell = Arc::new(Notify::new());
+    let fatal_outage = call.fatal_outage();
     let Some(id) = etcd.watches.engine.with_hub(|hub| hub.open(|id| Stream::new(id, Arc::clone(&bell)))) else {
         return call.fail(Status::overloaded());
     };
@@ -59,7 +60,9 @@ struct Session {
 impl Session {
     /// A client that has closed its side is served until its last watcher ends.
     async fn run(&self, mut requests: Receiver<WatchRequest>, bell: &Notify) -> Result<Infallible, Status> {
-        let (watches, mut is_open, mut wants_progress) = (&self.etcd.watches.engine, true, false);
+        let watches = &self.etcd.watches.engine;
+        let mut is_open = true;
+        let mut wants_progress = false;
         let mut ticks = interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while is_open || !watches.with_hub(|hub| hub.is_drained(self.id)) {
@@ -100,8 +103,12 @@ impl Session {
             let is_accepted = self.etcd.watches.engine.with_hub(|hub| {
                 let accepts = hub.accepts_requests(self.id);
                 if accepts {
-                    requests.iter().for_each(|one| hub.request(self.id, one, now, published));
-                    hold.take().into_iter().for_each(|hold| hub.adopt(hold));
+                    for one in requests {
+                        hub.request(self.id, one, now, published);
+                    }
+                    if let Some(hold) = hold.take() {
+                        hub.adopt(hold);
+                    }
                 }
                 accepts
             });

@@ -202,7 +202,9 @@ impl Stream {
         self.postpone(id, watcher.after);
         self.watchers.insert(id, watcher);
         // The current lap lacks the new watcher, so it starts again.
-        mem::take(&mut self.due).into_iter().for_each(|id| self.postpone(id, self.due_position));
+        for id in mem::take(&mut self.due) {
+            self.postpone(id, self.due_position);
+        }
         Ok(id)
     }
 
@@ -219,7 +221,7 @@ impl Stream {
         self.starts.remove(&(watcher.after, id));
         self.due.remove(&id);
         self.later.remove(&id);
-        self.requested_progress = self.requested_progress.filter(|_| !self.watchers.is_empty());
+        self.requested_progress = if !self.watchers.is_empty() { self.requested_progress } else { None };
         true
     }
 
@@ -232,7 +234,8 @@ impl Stream {
     /// Continues the current lap, or starts the next one.
     fn continue_lap(&mut self, store: &Store, registry: &mut Registry, allowance: &mut Allowance) {
         if self.due.is_empty() {
-            (self.due, self.limit) = (mem::take(&mut self.later), registry.scanned);
+            self.due = mem::take(&mut self.later);
+            self.limit = registry.scanned;
             self.due_position = self.later_position;
         }
         let lap = Lap { store, scanned: registry.scanned, limit: self.limit };
@@ -251,7 +254,8 @@ impl Stream {
                 Position::Idle => _ = group.idle.insert((self.id, id)),
                 Position::Compacted(oldest) => {
                     self.remove(id, registry);
-                    let (compact_revision, empty) = (revision(oldest), response(id, self.limit));
+                    let compact_revision = revision(oldest);
+                    let empty = response(id, self.limit);
                     self.outbox.responses.push(WatchResponse { canceled: true, compact_revision, ..empty });
                 }
             }

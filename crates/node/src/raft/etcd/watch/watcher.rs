@@ -162,7 +162,8 @@ impl Watcher {
         } else if let Some(large) = self.large.take() {
             return self.continue_large(large, id, lap.store, allowance, page);
         }
-        let (mut events, out) = (Vec::new(), &mut page.responses);
+        let mut events = Vec::new();
+        let out = &mut page.responses;
         let position = self.read(lap, group, allowance, &mut events);
         if events.is_empty() {
             return position;
@@ -225,7 +226,8 @@ impl Watcher {
             for step in steps.take_while(|step| step.version() <= last) {
                 if step.version() > self.next {
                     self.next = step.version();
-                    (whole, steps_of_version) = ((events.len(), allowance.used_bytes), 0);
+                    whole = (events.len(), allowance.used_bytes);
+                    steps_of_version = 0;
                     if allowance.is_spent() {
                         return Position::Behind;
                     }
@@ -279,7 +281,8 @@ impl Watcher {
                 large.start = large.read;
             }
             if is_end {
-                (large.phase, large.read) = (Phase::Measured, large.start);
+                large.phase = Phase::Measured;
+                large.read = large.start;
             }
         } else if !part.events.is_empty() {
             large.bytes -= part.encoded_len();
@@ -289,7 +292,7 @@ impl Watcher {
             if is_first || self.wants_fragments {
                 part = WatchResponse { events: part.events, ..response(id, self.next) };
             }
-            if self.wants_fragments || is_first && large.bytes == 0 {
+            if self.wants_fragments || (is_first && large.bytes == 0) {
                 page.responses.push(WatchResponse { fragment: large.bytes > 0, ..part });
             } else {
                 page.piece = Some(Piece { response: part, rest: large.bytes });
@@ -306,7 +309,9 @@ impl Watcher {
 
     /// Continues the version `next` after `read` steps. Returns the events and whether the version has ended, or `None` if it is freed.
     fn read_part(&self, read: &mut u64, store: &Store, allowance: &mut Allowance) -> Option<(Vec<Event>, bool)> {
-        let (mut events, mut bytes, start) = (Vec::new(), 0, *read);
+        let mut events = Vec::new();
+        let mut bytes = 0;
+        let start = *read;
         for step in
             store.changes().steps_from(self.next - 1, start).ok()?.take_while(|step| step.version() == self.next)
         {

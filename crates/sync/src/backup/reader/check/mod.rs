@@ -9,12 +9,12 @@ mod versions;
 
 use std::io;
 
+pub(crate) use findings::{Difference, Done, Findings, Loss};
+
 use super::Reader;
 use crate::backup::catalog::{Entry, Head, Packs, Root};
 use crate::folder::BackupDisk;
 use crate::merge::{ContentId, RelPath};
-
-pub(crate) use findings::{Difference, Done, Findings, Loss};
 
 pub(crate) fn check<D: BackupDisk>(reader: &Reader<D>, done: &Done) -> io::Result<Findings> {
     let mut findings = Findings { differences: plain::compare(reader, done)?, ..Findings::default() };

@@ -1,9 +1,9 @@
 //! Compares the plain copy with the head's listings, on several threads.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeSet;
 use std::io;
 
+use netbelt_os::lock::Mutex;
 use rustix::fs::FileType;
 
 use super::findings::{Difference, Done};

@@ -1,9 +1,10 @@
 //! Reads the versions that the kept runs have, and the head lacks at their paths.
 
-use netbelt_os::lock::Mutex;
 use std::collections::BTreeSet;
 use std::collections::btree_map::{self, BTreeMap};
 use std::io;
+
+use netbelt_os::lock::Mutex;
 
 use super::findings::{Findings, Loss, LostVersion};
 use crate::backup::catalog::{Body, Entry, Root};

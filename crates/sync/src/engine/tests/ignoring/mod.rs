@@ -12,7 +12,8 @@ const AGES: Duration = Duration::from_secs(60);
 
 /// Returns true if the peer has the text in any file, also in `.sync`.
 fn has_text(net: &Net, peer: usize, text: &str) -> bool {
-    let (disk, mut open) = (net.peers[peer].disk.editor(), vec![(RelPath::root(), None)]);
+    let disk = net.peers[peer].disk.editor();
+    let mut open = vec![(RelPath::root(), None)];
     open.push((RelPath::private("chunks"), Some("chunks".to_owned())));
     while let Some((at, private)) = open.pop() {
         if disk.contents(&at) == text.as_bytes() {
@@ -247,7 +248,9 @@ fn deleted_negation_protects_its_file_on_both_peers() {
         let mut net = net_with(&[(".syncignore", "*.env\n!prod.env\n")]);
         net.stop(1, true);
         net.save(1, ".syncignore", "*.env\n");
-        (0..2).for_each(|peer| net.save(peer, "prod.env", &format!("secret {peer}")));
+        for peer in 0..2 {
+            net.save(peer, "prod.env", &format!("secret {peer}"));
+        }
         if has_conflict {
             net.save(0, ".syncignore", "*.env\n!prod.env\n*.o\n");
         }
@@ -261,12 +264,18 @@ fn deleted_negation_protects_its_file_on_both_peers() {
 fn rules_are_held_with_a_mass_deletion_and_come_back_with_it() {
     for pause in [SHORT, AGES] {
         let mut net = net_with(&[(".syncignore", ".env"), (".env", "secret")]);
-        (0..20).for_each(|number| net.save(0, &format!("d/{number}"), &format!("text {number}")));
+        for number in 0..20 {
+            net.save(0, &format!("d/{number}"), &format!("text {number}"));
+        }
         net.run(SHORT);
-        ["d", ".syncignore"].into_iter().for_each(|at| net.remove(1, at));
+        for at in ["d", ".syncignore"] {
+            net.remove(1, at);
+        }
         net.run(pause);
         let engine = net.engine_mut(1);
-        engine.held_back(&RelPath::root()).into_iter().for_each(|(at, entry)| engine.restore(at, entry).unwrap());
+        for (at, entry) in engine.held_back(&RelPath::root()) {
+            engine.restore(at, entry).unwrap();
+        }
         net.run(AGES);
         assert_eq!((net.tree(1).len(), has_text(&net, 1, "secret")), (22, false), "{pause:?}");
     }

@@ -212,7 +212,9 @@ impl Builder {
         let mut list =
             List { mode, names: ids.into_iter().filter_map(|id| Some((id, name(id)?))).collect(), ..self.list };
         let mut counts = BTreeMap::<_, usize>::new();
-        list.links.iter().for_each(|(_, file)| *counts.entry(file.0.clone()).or_default() += 1);
+        for (_, file) in &list.links {
+            *counts.entry(file.0.clone()).or_default() += 1;
+        }
         list.links.retain(|(_, file)| counts[&file.0] > 1);
         list
     }
@@ -233,7 +235,9 @@ mod tests {
         fn stored_list_has_the_attributes_of_each_path(users in prop::collection::vec(prop::option::of(0..3_u32), 0..100)) {
             let all = Vec::from_iter(users.iter().map(|user| user.map(|user| Attributes { user, ..Attributes::default() })));
             let mut builder = Builder::default();
-            all.iter().enumerate().for_each(|(number, attributes)| builder.push(&path(number), attributes.as_ref()));
+            for (number, attributes) in all.iter().enumerate() {
+                builder.push(&path(number), attributes.as_ref());
+            }
             let list = List::from_bytes(&builder.finish(None, |_| None).to_bytes()).unwrap();
             prop_assert_eq!(Vec::from_iter((0..all.len()).map(|number| list.get(&path(number)).cloned())), all);
             prop_assert!(list.from.len() <= 1 + users.windows(2).filter(|pair| pair[0] != pair[1]).count());

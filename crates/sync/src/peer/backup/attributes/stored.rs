@@ -104,14 +104,17 @@ pub(in crate::peer) fn select(
     for id in earlier.values() {
         lists.entry(*id).or_insert_with(|| load(*id));
     }
-    let (mut builder, root) = (Builder::default(), RelPath::root());
+    let mut builder = Builder::default();
+    let root = RelPath::root();
     builder.push(&root, lists[&latest].get(&root));
     for (path, entry) in versions {
         let id = if others.contains_key(path) { earlier.get(path) } else { Some(&latest) };
         match id.and_then(|id| Some((&lists[id], lists[id].get(path)?))) {
             Some((list, attributes)) => {
                 builder.push(path, Some(attributes));
-                list.file_of(path).into_iter().for_each(|file| builder.link(path, file));
+                if let Some(file) = list.file_of(path) {
+                    builder.link(path, file);
+                }
             }
             // The run has stored this version, and then got the event of the next one.
             None => {
@@ -132,7 +135,9 @@ fn spans(history: &History, versions: &BTreeMap<&RelPath, &Entry>) -> BTreeMap<R
         let Some(entry) = versions.get(&event.change.path) else { continue };
         let is_version = event.change.entry.as_ref() == Some(entry);
         let spans = all.entry(event.change.path).or_default();
-        spans.last_mut().into_iter().for_each(|last| last.end = last.end.min(count));
+        if let Some(last) = spans.last_mut() {
+            last.end = last.end.min(count);
+        }
         spans.extend(is_version.then_some(count..usize::MAX));
     }
     all

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use netbelt_base::helpers::counted;
+
 use super::items;
 use crate::backup::catalog::Records;
-use crate::backup::expiry::REMOVED_FOR_SPACE;
-use crate::backup::expiry::{Hold, Occasion};
+use crate::backup::expiry::{Hold, Occasion, REMOVED_FOR_SPACE};
 use crate::backup::old_items::{Key, OldItem, Role, note_expiry};
 use crate::folder::store::{item_path, remove};
 use crate::folder::{Disk, reserve};
@@ -16,7 +17,6 @@ use crate::peer::clock::wall_time;
 use crate::peer::error::Error;
 use crate::peer::home::Home;
 use crate::peer::trusted_clock;
-use netbelt_base::helpers::counted;
 
 /// The first removal before the end of `--keep` frees this much, and each further one twice as much as the last.
 const FIRST_STEP: u64 = 1 << 20;

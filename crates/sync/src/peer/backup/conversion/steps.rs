@@ -1,8 +1,9 @@
 //! The writes of a conversion, in their order.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
+use std::{fs, io};
+
+use netbelt_wire::time::Time;
 
 use super::{items, room};
 use crate::backup::old_items::OldItems;
@@ -16,7 +17,6 @@ use crate::peer::clock::wall_time;
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::Home;
 use crate::peer::trusted_clock::TrustedClock;
-use netbelt_wire::time::Time;
 
 /// Makes `home` a backup of `source` in format 2. The caller has the lock. This also serves a `.sync` that has only just been created.
 pub(in crate::peer) fn convert(home: &Home, tree: &mut FirstTree, source: String) -> Result<(), Error> {

@@ -1,9 +1,10 @@
 //! Gives a destination in the source's process what a connection would: `--rate`, a way to stop, and errors that are told apart.
 
-use netbelt_os::lock::{Condvar, Mutex};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+
+use netbelt_os::lock::{Condvar, Mutex};
 
 use crate::backup::catalog::{Entry, Report};
 use crate::backup::destination::{Destination, Lane, Move, Refusal, Survey};

@@ -1,11 +1,11 @@
 //! The source's end of a connection: a destination whose calls go to the agent.
 
-use netbelt_os::lock::Mutex;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self as blocking, TrySendError};
 use std::time::Duration;
 
+use netbelt_os::lock::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 use tokio::time::Instant;

@@ -1,10 +1,10 @@
-use netbelt_os::lock::{Condvar, Mutex};
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
+use std::{assert_matches, io};
 
 use netbelt_base::threads;
+use netbelt_os::lock::{Condvar, Mutex};
 use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
@@ -41,7 +41,9 @@ fn report() -> Report {
 
 fn upload(lane: &mut dyn Lane, name: &str, bytes: &[u8]) -> io::Result<()> {
     lane.begin_file(&path(name), bytes.len() as u64)?;
-    bytes.chunks(4 << 20).try_for_each(|piece| lane.write(piece))?;
+    for piece in bytes.chunks(4 << 20) {
+        lane.write(piece)?;
+    }
     lane.end_file(&file(name), &Manifest::default())
 }
 
@@ -326,7 +328,7 @@ async fn failure_of_a_lane_ends_both_sides_without_a_commit() {
     let recorder = Recorder::default();
     let Session { source, agent } = session(&recorder, Pace::default(), work).await;
     assert!(source.is_err());
-    assert!(matches!(agent, Err(Fault::Backup(error)) if error.kind() == io::ErrorKind::StorageFull));
+    assert_matches!(agent, Err(Fault::Backup(error)) if error.kind() == io::ErrorKind::StorageFull);
     let control = Control::default();
     let local = Local::new(recorder.clone(), None, &control);
     assert!(work(&local).is_err());
@@ -415,7 +417,7 @@ async fn agent_refuses_requests_out_of_turn() {
         let (mut from, mut to) = far.split();
         let stop = CancellationToken::new();
         let served = serve(|| Ok(Recorder::default()), Pace::default(), &mut from, &mut to, &stop).await;
-        assert!(matches!(served, Err(Fault::Source(_))), "{served:?}");
+        assert_matches!(served, Err(Fault::Source(_)));
     }
 }
 

@@ -17,11 +17,17 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
+use board::Board;
+use netbelt_base::backoff::Backoff;
+use netbelt_base::escape::harmless;
+use repeats::Repeats;
+use schedule::{Ended, Schedule};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
+use watch::{Report, Watch};
 
 use super::error::PartnerError;
 use super::partner::{BackupEvent, BackupJob, BackupRun, Partner};
@@ -37,12 +43,6 @@ use crate::peer::error::Error;
 use crate::peer::home::Home;
 use crate::peer::request::{Request, Response};
 use crate::peer::status::{Amount, SyncStatus};
-use board::Board;
-use netbelt_base::backoff::Backoff;
-use netbelt_base::escape::harmless;
-use repeats::Repeats;
-use schedule::{Ended, Schedule};
-use watch::{Report, Watch};
 
 /// After a signal, a run that is under way has this long to reach its record.
 const STOP_GRACE: Duration = Duration::from_secs(2);

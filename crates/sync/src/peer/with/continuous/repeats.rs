@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// A warning counts as new if no run has had it for this long. At least two full runs fall into this time.
-const MEMORY: Duration = Duration::from_secs(3 * 3600);
+const MEMORY: Duration = Duration::from_hours(3);
 
 #[derive(Default)]
 pub(super) struct Repeats {

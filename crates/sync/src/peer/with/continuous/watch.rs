@@ -5,6 +5,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use netbelt_base::threads;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -15,7 +16,6 @@ use super::relevance::{Named, Rules, Selection};
 use super::schedule::{Changes, RESCAN_INTERVAL};
 use crate::folder::{Disk, Watcher};
 use crate::merge::RelPath;
-use netbelt_base::threads;
 
 /// Interval between attempts to get the watches that the system has refused.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);

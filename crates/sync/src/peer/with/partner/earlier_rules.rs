@@ -16,8 +16,10 @@ pub(super) fn keep(lines: &mut Vec<String>, earlier: &[String], store: Store, so
     let is_void = |line: &str| {
         ["~", "$HOME", "${HOME}", source].iter().any(|top| line.strip_prefix(top).is_some_and(|it| it.starts_with('/')))
     };
-    let (mut kept, mut options) = (Vec::new(), Vec::new());
-    let (mut from, mut kept_from) = (IgnoreRules::FROM, IgnoreRules::FROM);
+    let mut kept = Vec::new();
+    let mut options = Vec::new();
+    let mut from = IgnoreRules::FROM;
+    let mut kept_from = IgnoreRules::FROM;
     for line in earlier.iter().filter(|line| !line.contains(['\n', '\r', '\u{feff}']) && !is_void(line)) {
         if line.starts_with(IgnoreRules::FROM) {
             from = line.as_str();

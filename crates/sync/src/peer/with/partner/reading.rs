@@ -4,6 +4,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use netbelt_base::ssh::Ssh;
+
 use super::Partner;
 use crate::merge::RelPath;
 use crate::peer::backup::runs::Run;
@@ -16,7 +18,6 @@ use crate::peer::with::messages::{Form, LONG_TIMEOUT, Query, QueryError, receive
 use crate::peer::with::restore::{self, Outcome, Restore, RestoreOptions, Selection};
 use crate::peer::with::side::{self, Mismatch, Sides};
 use crate::peer::with::target;
-use netbelt_base::ssh::Ssh;
 
 /// The result of `verify` in the other directory.
 pub struct Verified {
@@ -127,9 +128,9 @@ fn path_below(outer: &Path, inner: &Path) -> Option<RelPath> {
 fn is_roots(backup: &Path) -> bool {
     let Ok(real) = backup.canonicalize() else { return false };
     let is_closed = |path: &Path, may_be_sticky: bool| {
-        let is_closed = |mode: u32| mode & 0o022 == 0 || may_be_sticky && mode & 0o1000 != 0;
+        let is_closed = |mode: u32| mode & 0o022 == 0 || (may_be_sticky && mode & 0o1000 != 0);
         path.symlink_metadata()
-            .is_ok_and(|found| found.uid() == 0 && (found.is_symlink() && may_be_sticky || is_closed(found.mode())))
+            .is_ok_and(|found| found.uid() == 0 && ((found.is_symlink() && may_be_sticky) || is_closed(found.mode())))
     };
     is_closed(&real, false)
         && is_closed(&real.join(".sync"), false)

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use netbelt_base::ssh::Ssh;
 use tokio::time::Instant;
 
 use super::Partner;
@@ -11,7 +12,6 @@ use crate::peer::compare::Direction;
 use crate::peer::home::Home;
 use crate::peer::with::messages::{self, LONG_TIMEOUT, Query, QueryError};
 use crate::peer::with::side::Sides;
-use netbelt_base::ssh::Ssh;
 
 #[derive(Clone, Copy)]
 pub struct Unchanged {
@@ -43,7 +43,9 @@ impl Partner {
         home: &Home,
         peer: DeviceId,
     ) -> Result<Option<Unchanged>, QueryError> {
-        let (began, settings, own) = (Instant::now(), self.options.settings.clone(), home.clone());
+        let began = Instant::now();
+        let settings = self.options.settings.clone();
+        let own = home.clone();
         let query = Query::PeerAtRest { settings: settings.clone(), id: home.id().to_string() };
         messages::send(&mut ssh.input, &query).await?;
         let check = move || at_rest::check_two_way(&own, (settings.keep(), settings.copies()), &settings.rules, peer);

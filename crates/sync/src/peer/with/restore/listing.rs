@@ -3,6 +3,9 @@
 use std::io;
 use std::sync::Arc;
 
+use netbelt_base::ssh::Ssh;
+use netbelt_os::folder::is_root;
+
 use super::node::Node;
 use super::owners;
 use super::plan::Version;
@@ -17,8 +20,6 @@ use crate::peer::error::Error;
 use crate::peer::paths::Name;
 use crate::peer::survey;
 use crate::peer::with::messages::{Form, LONG_TIMEOUT, Query, receive_list, receive_within, send, send_list};
-use netbelt_base::ssh::Ssh;
-use netbelt_os::folder::is_root;
 
 pub(super) struct Listing {
     /// Sorted. They begin with the directories above the selected path.
@@ -33,7 +34,8 @@ impl Listing {
         selection: &Selection,
         Form { with_attributes, compresses }: Form,
     ) -> io::Result<Self> {
-        let (Selection { path, at, reverted }, from) = (selection.clone(), &mut ssh.output.0);
+        let Selection { path, at, reverted } = selection.clone();
+        let from = &mut ssh.output.0;
         let query = Query::Retrieve {
             path: Name(path.clone()),
             at,
@@ -46,7 +48,9 @@ impl Listing {
         };
         send(&mut ssh.input, &query).await?;
         let run: Option<WallTime> = receive_within(LONG_TIMEOUT, from).await?;
-        if let Some(time) = run.filter(|_| selection.at.is_some()) {
+        if selection.at.is_some()
+            && let Some(time) = run
+        {
             tracing::info!("using the run of {} (UTC)", format_time(time));
         }
         let versions = receive_list(from).await?.into_iter().map(|(Name(path), survey::Version(entry))| (path, entry));

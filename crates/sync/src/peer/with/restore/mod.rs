@@ -19,7 +19,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use listing::Listing;
+use netbelt_base::ssh::Ssh;
+pub use owners::Owners;
+use plan::{Job, Plan, Version};
+use supply::Supply;
+pub use terms::{Outcome, RestoreOptions, Selection};
 use tokio::io::BufReader;
+use top::Top;
 
 use super::compression::Decompressing;
 use super::messages::{Form, QueryError, in_thread, receive_list, send_list};
@@ -35,13 +42,6 @@ use crate::peer::error::{Error, cannot};
 use crate::peer::home::Home;
 use crate::peer::request::OTHER_RULES;
 use crate::peer::status::Progress;
-use listing::Listing;
-use netbelt_base::ssh::Ssh;
-pub use owners::Owners;
-use plan::{Job, Plan, Version};
-use supply::Supply;
-pub use terms::{Outcome, RestoreOptions, Selection};
-use top::Top;
 
 const OUTDATED: &str = "its last version has never arrived in the other directory, so an earlier one was used";
 const IN_BACKUP: &str = "the backup is at this place now: restore it into another directory";
@@ -179,7 +179,8 @@ impl Restore<'_> {
         times: Vec<(RelPath, WallTime)>,
         report: impl FnMut(&RelPath, Outcome),
     ) -> Result<(), QueryError> {
-        let (to, from) = (&mut ssh.input, &mut ssh.output.0);
+        let to = &mut ssh.input;
+        let from = &mut ssh.output.0;
         send_list(to, jobs.iter().filter_map(Job::replaced)).await?;
         let are_kept: Vec<bool> = receive_list(from).await?;
         let kept = jobs.iter().filter_map(Job::replaced).zip(are_kept).filter(|it| it.1).map(|it| it.0).collect();

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use netbelt_os::folder::is_root;
 use rustix::process::{getegid, geteuid, getgroups};
 
 use crate::folder::attributes::{Attributes, Id, NO_ID};
 use crate::merge::RelPath;
 use crate::peer::backup::attributes::List;
 use crate::peer::error::Error;
-use netbelt_os::folder::is_root;
 
 /// What identifies a user or a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +60,8 @@ pub(super) fn translate(list: &List, choice: Option<Owners>) -> Result<Vec<Arc<A
         if choice == Some(Owners::Ids) || ids.contains_key(id) {
             continue;
         }
-        let (kind, number) = (if matches!(id, Id::User(_)) { "user" } else { "group" }, id.number());
+        let kind = if matches!(id, Id::User(_)) { "user" } else { "group" };
+        let number = id.number();
         let (here, conflict) = match (id.named(name), id.name()) {
             (Some(here), _) if here != *id => {
                 (Some(here), format!("the {kind} {name} had the id {number}, and has {} here", here.number()))
@@ -90,7 +91,8 @@ mod tests {
     fn translated(id: u32, name: &str, choice: Option<Owners>) -> Result<u32, String> {
         let acl = [&[2, 0, 0, 0, 2, 0, 4, 0][..], &id.to_le_bytes()].concat();
         let extended = [(Blob(b"system.posix_acl_access".into()), Blob(acl))].into();
-        let (names, table) = ([(Id::User(id), name)], [Attributes { extended, ..Attributes::default() }]);
+        let names = [(Id::User(id), name)];
+        let table = [Attributes { extended, ..Attributes::default() }];
         let list =
             serde_json::from_value(serde_json::json!({ "names": names, "table": table, "from": [], "links": [] }));
         let table = translate(&list.unwrap(), choice).map_err(|error| error.to_string())?;

@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io;
 use std::sync::LazyLock;
 
+use netbelt_os::folder::is_root;
 use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
 
@@ -16,7 +17,6 @@ use crate::folder::{Disk, FileSystem, Kind, Stat};
 use crate::merge::{MAX_NAME, RelPath};
 use crate::peer::survey::content;
 use crate::peer::with::side;
-use netbelt_os::folder::is_root;
 
 /// The default rules ignore the names that start with this.
 const PREFIX: &str = ".sync-peer-restore.";
@@ -122,7 +122,7 @@ impl<'a> Directory<'a> {
     /// Makes a replaced version private. It may be a tampered program with setuid, or its directory may have been closed before.
     fn close(&self, kept: &RelPath) {
         if let Ok(stat) = self.disk.stat(kept)
-            && (stat.kind == Kind::Directory || stat.kind == Kind::File && stat.links == 1)
+            && (stat.kind == Kind::Directory || (stat.kind == Kind::File && stat.links == 1))
         {
             let _ = self.disk.set_mode(kept, stat.mode & 0o700); // only its owner can
         }

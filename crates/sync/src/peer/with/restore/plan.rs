@@ -3,13 +3,14 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
+use netbelt_os::folder::is_root;
+
 use super::node::Node;
 use crate::folder::attributes::{Attributes, Wanted};
 use crate::folder::staging::Metadata;
 use crate::folder::{BackupDisk, Disk, FileSystem, IgnoreRules, Kind, Stat};
 use crate::merge::{ContentId, RelPath, WallTime};
 use crate::peer::survey::content;
-use netbelt_os::folder::is_root;
 
 /// Limits the search among the names that have one link key, and different entries.
 const MAX_STATES: usize = 16;

@@ -60,7 +60,11 @@ impl Supply<'_> {
             Self::Stream(from) => return receive(from, &job.node, take).await,
             Self::Local(reader) => reader,
         };
-        let take = |piece: &[u8]| split_at_holes(piece).for_each(|(part, _)| take(part));
+        let take = |piece: &[u8]| {
+            for (part, _) in split_at_holes(piece) {
+                take(part);
+            }
+        };
         // The workers may have taken all threads that the system allows.
         if job.node.size() > MAX_DIRECT_BYTES
             && let Ok(ahead) = ReadAhead::start(reader, job)

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
+use netbelt_os::folder::is_root;
+
 use super::terms::Selection;
 use crate::folder::attributes::{Omitted, Wanted};
 use crate::folder::{Disk, FileSystem};
 use crate::merge::RelPath;
 use crate::peer::with::side;
-use netbelt_os::folder::is_root;
 
 /// What a restore does with its target directory.
 #[derive(Clone, Copy)]

@@ -16,6 +16,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use netbelt_base::threads;
+
 use super::node::Node;
 use super::placing::{Directory, finish, name, remove_temporary};
 use super::plan::{Job, Method};
@@ -24,7 +26,6 @@ use crate::folder::attributes::{Omitted, Wanted};
 use crate::folder::staging::{Staging, write_sparse};
 use crate::folder::{BackupDisk, Disk, FileSystem};
 use crate::merge::RelPath;
-use netbelt_base::threads;
 
 /// Fewer jobs are not worth a thread.
 const MIN_JOBS: usize = 16;

@@ -37,7 +37,8 @@ fn delete(prefix: &str) -> Op {
 }
 
 fn watch(key: &str, range_end: &str, start_revision: i64) -> WatchCreateRequest {
-    let (key, range_end) = (key.to_owned().into(), range_end.to_owned().into());
+    let key = key.to_owned().into();
+    let range_end = range_end.to_owned().into();
     WatchCreateRequest { key, range_end, start_revision, ..WatchCreateRequest::default() }
 }
 
@@ -48,7 +49,8 @@ fn all(start_revision: i64) -> WatchCreateRequest {
 /// Shows a response as its watcher's id and its content. An event is `KEY@REVISION`, after `-` for a deletion.
 fn show(response: &WatchResponse) -> String {
     let events = response.events.iter().map(|event| {
-        let (kv, sign) = (event.kv.as_ref().unwrap(), if event.r#type == EventType::Delete { "-" } else { "" });
+        let kv = event.kv.as_ref().unwrap();
+        let sign = if event.r#type == EventType::Delete { "-" } else { "" };
         format!("{sign}{}@{}", kv.key.escape_ascii(), kv.mod_revision)
     });
     let content = match response {
@@ -88,7 +90,9 @@ impl Node {
 
     /// Puts each key at a revision of its own. The first revision of a store is 2.
     fn put(&mut self, keys: &[&str]) {
-        keys.iter().for_each(|key| self.write([put(key, "v")]));
+        for key in keys {
+            self.write([put(key, "v")]);
+        }
     }
 
     fn compact(&mut self, revision: u64) {
@@ -160,7 +164,9 @@ const NOTHING: [&str; 0] = [];
 fn watcher_starts_at_its_revision_or_after_the_current_one() {
     let mut node = Node::new();
     node.put(&["a", "b", "a"]);
-    [watch("a", "", 0), watch("a", "", 4), all(1)].into_iter().for_each(|request| node.create(1, request));
+    for request in [watch("a", "", 0), watch("a", "", 4), all(1)] {
+        node.create(1, request);
+    }
     assert_eq!(node.read(), ["0: created", "1: created", "2: created", "1: a@4", "2: a@2 b@3 a@4"]);
     node.write([put("c", "v"), delete("a")]);
     assert_eq!(node.read(), ["0: -a@5", "1: -a@5", "2: c@5 -a@5"]);
@@ -170,7 +176,9 @@ fn watcher_starts_at_its_revision_or_after_the_current_one() {
 fn negative_revision_is_rejected_and_the_stream_continues() {
     let mut node = Node::new();
     node.put(&["a"]);
-    [all(-1), all(i64::MIN), all(1)].into_iter().for_each(|request| node.create(1, request));
+    for request in [all(-1), all(i64::MIN), all(1)] {
+        node.create(1, request);
+    }
     let rejected = "-1: etcdserver: mvcc: required revision has been compacted";
     assert_eq!(node.read(), [rejected, rejected, "0: created", "0: a@2"]);
 }
@@ -180,7 +188,9 @@ fn filters_and_previous_values_apply_to_one_watcher() {
     let mut node = Node::new();
     node.create(1, WatchCreateRequest { filters: vec![FilterType::NoPut], ..all(0) });
     node.create(1, WatchCreateRequest { filters: vec![FilterType::NoDelete], prev_kv: true, ..all(0) });
-    [put("a", "1"), put("a", "2"), delete("a")].into_iter().for_each(|op| node.write([op]));
+    for op in [put("a", "1"), put("a", "2"), delete("a")] {
+        node.write([op]);
+    }
     let responses = node.drain(1).split_off(2);
     assert_eq!(responses.iter().map(show).collect::<Vec<_>>(), ["0: -a@4", "1: a@2 a@3"]);
     let previous = responses.into_iter().flat_map(|response| response.events).map(|event| Some(event.prev_kv?.value));
@@ -191,13 +201,17 @@ fn filters_and_previous_values_apply_to_one_watcher() {
 fn ids_are_unique_on_a_stream_and_a_cancel_follows_the_last_event() {
     let mut node = Node::new();
     let named = WatchCreateRequest { watch_id: 1, ..all(0) };
-    [named.clone(), named, all(0), all(0), watch("b", "b", 0)].into_iter().for_each(|request| node.create(1, request));
+    for request in [named.clone(), named, all(0), all(0), watch("b", "b", 0)] {
+        node.create(1, request);
+    }
     let duplicate = "-1: mvcc: duplicate watch ID provided on the WatchStream";
     assert_eq!(node.read(), ["1: created", duplicate, "0: created", "2: created", "-1: mvcc: watcher range is empty"]);
     node.put(&["a"]);
     node.round();
     node.put(&["b"]);
-    [0, 1, 9].into_iter().for_each(|id| node.cancel(id));
+    for id in [0, 1, 9] {
+        node.cancel(id);
+    }
     assert_eq!(node.read(), ["0: a@2", "1: a@2", "2: a@2", "0: canceled", "1: canceled", "2: b@3"]);
 }
 
@@ -214,8 +228,12 @@ fn unpublished_change_is_not_sent() {
 fn progress_follows_all_events_even_under_continuous_writes() {
     let mut node = Node::new();
     let value = Bytes::from(vec![0; 600_000]);
-    (0..6).for_each(|_| node.write([put("a", value.clone())]));
-    [all(2), all(2)].into_iter().for_each(|request| node.create(1, request));
+    for _ in 0..6 {
+        node.write([put("a", value.clone())]);
+    }
+    for request in [all(2), all(2)] {
+        node.create(1, request);
+    }
     node.request_progress();
     let mut seen = Vec::new();
     for _ in 0..7 {
@@ -245,7 +263,9 @@ fn watcher_of_a_future_revision_waits_silently() {
 fn only_quiet_watchers_that_ask_get_periodic_progress() {
     let mut node = Node::new();
     let notified = |key| WatchCreateRequest { progress_notify: true, ..watch(key, "", 0) };
-    [notified("a"), notified("b"), watch("c", "", 0)].into_iter().for_each(|request| node.create(1, request));
+    for request in [notified("a"), notified("b"), watch("c", "", 0)] {
+        node.create(1, request);
+    }
     node.read();
     node.put(&["a"]);
     node.hub.notify_progress(1);
@@ -271,14 +291,18 @@ fn deletion_at_the_compacted_revision_is_delivered() {
     node.put(&["a"]);
     node.write([delete("a")]);
     node.compact(3);
-    [all(3), all(2)].into_iter().for_each(|request| node.create(1, request));
+    for request in [all(3), all(2)] {
+        node.create(1, request);
+    }
     assert_eq!(node.read()[2..], ["0: -a@3", "1: compacted 3"]);
 }
 
 #[test]
 fn starved_watcher_is_cancelled_and_idle_one_is_not() {
     let mut node = Node::new();
-    [watch("a", "", 0), watch("b", "", 0)].into_iter().for_each(|request| node.create(1, request));
+    for request in [watch("a", "", 0), watch("b", "", 0)] {
+        node.create(1, request);
+    }
     for _ in 0..3 {
         node.put(&["a"]);
         node.round();
@@ -291,10 +315,12 @@ fn starved_watcher_is_cancelled_and_idle_one_is_not() {
 #[test]
 fn large_revision_is_whole_or_in_fragments() {
     let mut node = Node::new();
-    ["a", "b", "c"].into_iter().for_each(|key| node.write([put(key, vec![0; 400_000])]));
-    [false, true]
-        .into_iter()
-        .for_each(|fragment| node.create(1, WatchCreateRequest { prev_kv: true, fragment, ..all(0) }));
+    for key in ["a", "b", "c"] {
+        node.write([put(key, vec![0; 400_000])]);
+    }
+    for fragment in [false, true] {
+        node.create(1, WatchCreateRequest { prev_kv: true, fragment, ..all(0) });
+    }
     node.write([delete("")]);
     assert_eq!(node.read()[2..], ["0: -a@5 -b@5 -c@5", "1: -a@5 -b@5 ...", "1: -c@5"]);
 }
@@ -311,7 +337,8 @@ fn before_large_revision(fragment: bool) -> Node {
 
 #[test]
 fn pieces_of_a_large_revision_form_one_message() {
-    let (mut node, mut pieces) = (before_large_revision(false), Vec::new());
+    let mut node = before_large_revision(false);
+    let mut pieces = Vec::new();
     while node.hub.has_work(node.version()) {
         node.round();
         let is_within = !node.hub.accepts_requests(1) && node.hub.take_farewell(1).is_empty();
@@ -348,10 +375,13 @@ fn stream_breaks_if_the_rest_of_a_revision_is_freed() {
 
 #[test]
 fn large_delete_reaches_its_watchers_in_short_rounds_and_cancels_no_other() {
-    let (mut node, count) = (Node::new(), ROUND_WORK + 1000);
+    let mut node = Node::new();
+    let count = ROUND_WORK + 1000;
     node.fill(count, &Bytes::new());
     node.shorten_history(1 << 30);
-    [watch("a", "", 0), watch("k/9999", "", 0)].into_iter().for_each(|request| node.create(1, request));
+    for request in [watch("a", "", 0), watch("k/9999", "", 0)] {
+        node.create(1, request);
+    }
     node.read();
     let deleted_at = revision(node.version() + 1);
     node.write([delete("k/")]);
@@ -372,15 +402,20 @@ fn compaction_cancels_new_watchers_but_none_that_keeps_up() {
     node.read();
     node.put(&["a", "a", "b"]);
     node.compact(4);
-    [watch("a", "", 3), watch("c", "", 3)].into_iter().for_each(|request| node.create(1, request));
+    for request in [watch("a", "", 3), watch("c", "", 3)] {
+        node.create(1, request);
+    }
     assert_eq!(node.read()[2..], ["0: a@2 a@3", "1: compacted 4", "2: compacted 4"]);
 }
 
 #[test]
 fn stuck_stream_holds_only_the_free_memory() {
-    let (mut node, value) = (Node::new(), Bytes::from(vec![0; 1000]));
+    let mut node = Node::new();
+    let value = Bytes::from(vec![0; 1000]);
     node.shorten_history(20_000);
-    [1, 2].into_iter().for_each(|stream| node.create(stream, watch("a", "", 0)));
+    for stream in [1, 2] {
+        node.create(stream, watch("a", "", 0));
+    }
     node.read();
     for version in 1..50 {
         node.write([put("a", value.clone())]);
@@ -400,7 +435,9 @@ fn watcher_resumes_below_the_history_only_if_its_range_is_unchanged() {
     node.write([delete("deleted/"), put("written", "2")]);
     node.put(&["z", "quiet"]);
     let ranges = [("absent", ""), ("quiet", ""), ("k/", "k0"), ("deleted/", "deleted0"), ("written", "")];
-    ranges.into_iter().for_each(|(key, end)| node.create(1, watch(key, end, start)));
+    for (key, end) in ranges {
+        node.create(1, watch(key, end, start));
+    }
     let last = start + 2;
     assert_eq!(
         node.read()[5..],
@@ -429,8 +466,12 @@ fn farewell_has_the_position_of_idle_watchers_that_asked_unless_a_page_is_unsent
 #[test]
 fn slow_stream_holds_one_page_and_delays_no_other() {
     let mut node = Node::with_memory(1 << 20, 1 << 20);
-    [1, 2].into_iter().for_each(|stream| node.create(stream, all(0)));
-    (0..100).for_each(|_| node.write([put("a", vec![0; 10_000])]));
+    for stream in [1, 2] {
+        node.create(stream, all(0));
+    }
+    for _ in 0..100 {
+        node.write([put("a", vec![0; 10_000])]);
+    }
     let count = |responses: Vec<WatchResponse>| responses.iter().map(|response| response.events.len()).sum::<usize>();
     assert_eq!((count(node.drain(1)), count(node.page(2))), (100, 4));
     assert_eq!(count(node.drain(2)), 96);
@@ -439,7 +480,9 @@ fn slow_stream_holds_one_page_and_delays_no_other() {
 #[test]
 fn pages_wait_for_memory_until_the_slow_stream_is_closed() {
     let mut node = Node::with_memory(1 << 20, 100_000);
-    [2, 1].into_iter().for_each(|stream| node.create(stream, all(0)));
+    for stream in [2, 1] {
+        node.create(stream, all(0));
+    }
     node.write([put("a", vec![0; 100_000])]);
     assert_eq!((node.read(), node.hub.is_short_of_memory()), (vec!["0: created".to_owned()], true));
     node.hub.close(2);
@@ -449,7 +492,9 @@ fn pages_wait_for_memory_until_the_slow_stream_is_closed() {
 #[test]
 fn streams_and_watchers_are_limited_by_their_memory() {
     let mut node = Node::with_memory(10_000, 1 << 20);
-    [all(0), all(0)].into_iter().for_each(|request| node.create(1, request));
+    for request in [all(0), all(0)] {
+        node.create(1, request);
+    }
     assert_eq!(node.read(), ["0: created", "-1: this node has too many watchers"]);
     assert_eq!(node.open(), None);
     node.hub.close(1);
@@ -459,7 +504,9 @@ fn streams_and_watchers_are_limited_by_their_memory() {
 #[test]
 fn many_watchers_are_served_in_short_rounds_and_cost_nothing_when_idle() {
     let mut node = Node::new();
-    (0..10_000).for_each(|_| node.create(1, watch("a", "", 0)));
+    for _ in 0..10_000 {
+        node.create(1, watch("a", "", 0));
+    }
     node.read();
     node.put(&["b"; 100]);
     node.round();
@@ -526,7 +573,10 @@ proptest! {
     /// Pages are tiny, so that watchers fall behind.
     #[test]
     fn watchers_get_all_their_events_in_order_before_any_progress(actions in prop::collection::vec(action(), 0..400)) {
-        let (mut node, mut watchers, mut history, mut responses) = (Node::with_memory(1 << 20, 20_000), vec![], vec![], vec![]);
+        let mut node = Node::with_memory(1 << 20, 20_000);
+        let mut watchers = vec![];
+        let mut history = vec![];
+        let mut responses = vec![];
         for action in actions {
             let before = node.version();
             match action {
@@ -544,7 +594,8 @@ proptest! {
         // The events that each watcher still expects, and the highest revision that it has seen or skipped.
         let mut open = BTreeMap::new();
         for response in responses {
-            let (id, reached) = (response.watch_id, response.header.unwrap().revision);
+            let id = response.watch_id;
+            let reached = response.header.unwrap().revision;
             if response.created {
                 let (span, start) = &watchers[id as usize];
                 let expected: Vec<_> = history.iter().filter(|(at, key)| at >= start && span.contains(key)).cloned().collect();

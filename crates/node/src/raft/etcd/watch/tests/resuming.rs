@@ -8,12 +8,15 @@ use crate::raft::etcd::messages::Event;
 impl Node {
     /// Puts the keys in transactions of 50.
     fn put_all(&mut self, keys: impl Iterator<Item = String>) {
-        keys.collect::<Vec<_>>().chunks(50).for_each(|keys| self.write(keys.iter().map(|key| put(key, "v"))));
+        for keys in keys.collect::<Vec<_>>().chunks(50) {
+            self.write(keys.iter().map(|key| put(key, "v")));
+        }
     }
 
     /// Returns the number of rounds until stream 1 has all events, and the number of events.
     fn count_rounds(&mut self) -> (usize, usize) {
-        let (mut rounds, mut events) = (0, 0);
+        let mut rounds = 0;
+        let mut events = 0;
         self.page(1);
         while self.hub.has_work(self.version()) {
             self.round();
@@ -30,10 +33,13 @@ fn prefix(prefix: &str, start_revision: i64) -> WatchCreateRequest {
 
 #[test]
 fn watchers_of_own_keys_and_prefixes_share_the_work_of_a_few_scans() {
-    let (mut node, own) = (Node::new(), || (0..300).map(|number| format!("own/{number}/k")));
+    let mut node = Node::new();
+    let own = || (0..300).map(|number| format!("own/{number}/k"));
     node.put_all(own());
     node.put_all((0..ROUND_WORK).map(|number| format!("other/{}", number % 100)));
-    own().for_each(|key| node.write([delete(&key)]));
+    for key in own() {
+        node.write([delete(&key)]);
+    }
     for (number, key) in own().enumerate() {
         node.create(1, if number % 2 == 0 { watch(&key, "", 1) } else { prefix(&format!("own/{number}"), 1) });
     }
@@ -48,7 +54,9 @@ fn watchers_of_a_wide_prefix_take_at_most_half_as_long_again_as_a_scan() {
     let start = revision(node.version() + 1);
     node.put_all((0..ROUND_WORK / 16).map(|number| format!("other/{number}")));
     node.put(&["wide/1"]);
-    (0..160).for_each(|_| node.create(1, prefix("wide", start)));
+    for _ in 0..160 {
+        node.create(1, prefix("wide", start));
+    }
     let (rounds, events) = node.count_rounds();
     assert!(rounds <= 17 && events == 160, "{rounds} rounds, {events} events");
 }
@@ -56,7 +64,9 @@ fn watchers_of_a_wide_prefix_take_at_most_half_as_long_again_as_a_scan() {
 #[test]
 fn slow_stream_searches_the_runs_that_its_groups_have_merged() {
     let mut node = Node::new();
-    (0..32).for_each(|number| node.create(1, watch(&format!("own/{number}"), "", 0)));
+    for number in 0..32 {
+        node.create(1, watch(&format!("own/{number}"), "", 0));
+    }
     for _ in 0..40 {
         node.put_all((0..32).map(|number| format!("own/{number}")));
         node.put_all((0..300).map(|number| format!("other/{number}")));
@@ -80,7 +90,9 @@ fn compaction_during_the_catch_up_cancels_a_watcher_only_if_its_events_are_freed
         assert_eq!(node.page(1).iter().map(show).collect::<Vec<_>>(), ["0: created", "0: a@2"]);
         node.shorten_history(u64::from(is_held) << 30);
         node.compact(16);
-        (0..3).for_each(|_| node.put(&["b"]));
+        for _ in 0..3 {
+            node.put(&["b"]);
+        }
         assert_eq!(node.read(), if is_held { &["0: a@7", "0: a@12"][..] } else { &["0: compacted 19"] });
     }
 }
@@ -129,7 +141,10 @@ proptest! {
 
     #[test]
     fn resuming_watchers_get_the_events_of_a_plain_scan(actions in prop::collection::vec(long_action(), 100..400)) {
-        let (mut node, mut requests, mut history, mut responses) = (Node::with_memory(1 << 20, 50_000), vec![], vec![], vec![]);
+        let mut node = Node::with_memory(1 << 20, 50_000);
+        let mut requests = vec![];
+        let mut history = vec![];
+        let mut responses = vec![];
         for action in actions {
             let before = node.version();
             match action {
