@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// The longest duration: 100 years. It stands for any longer one, so that sums, multiples and deadlines cannot overflow.
-pub const LONGEST: Duration = Duration::from_hours(876600);
+pub const LONGEST: Duration = Duration::from_hours(36_525 * 24);
 
 /// Parses a duration such as `500ms` or `1h 30m`, and limits it to [`LONGEST`]. Returns `None` for other text, and for 2^64 seconds or more.
 #[must_use]

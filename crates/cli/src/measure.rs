@@ -80,7 +80,7 @@ impl Period {
         let end = tokio::time::sleep(self.duration); // unlike `Instant + Duration`, `sleep` cannot overflow
         tokio::pin!(end);
         let mut tick = tokio::time::interval_at(started + Duration::from_secs(1), Duration::from_secs(1));
-        let year = Duration::from_hours(8760); // a longer interval could overflow
+        let year = Duration::from_hours(365 * 24); // a longer interval could overflow
         let row_interval = every.unwrap_or(year).min(year);
         let mut rows = tokio::time::interval_at(started + row_interval, row_interval);
         rows.set_missed_tick_behavior(MissedTickBehavior::Skip);

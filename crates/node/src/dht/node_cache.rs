@@ -18,7 +18,7 @@ use super::owner::create_private;
 /// The cache holds at most this number of networks, and at most this number of nodes for each network.
 const MAX_ENTRIES: usize = 16;
 /// Cached nodes expire after this time, because their addresses may have been reassigned.
-const LIFETIME: Duration = Duration::from_hours(168);
+const LIFETIME: Duration = Duration::from_hours(7 * 24);
 
 #[derive(Default, Serialize, Deserialize)]
 struct Network {

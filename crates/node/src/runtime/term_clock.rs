@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use netbelt_protocols::raft::Term;
 
 /// The start of 2026 in Unix time. Terms that count seconds from then fit into 31 bits until 2094.
-const EPOCH: Duration = Duration::from_hours(490896);
+const EPOCH: Duration = Duration::from_hours(20_454 * 24);
 
 pub(crate) fn now() -> Duration {
     UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(EPOCH)

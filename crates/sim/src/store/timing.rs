@@ -91,7 +91,7 @@ impl<'a> LeaseChecker<'a> {
             self.check_age(*id, lease, index - 1)?;
         }
         let now = self.log[index - 1].appended;
-        let ended = self.renewals.extract_if(.., |id, _| !leases.contains_key(id));
+        let ended: Vec<_> = self.renewals.extract_if(.., |id, _| !leases.contains_key(id)).collect();
         if sent.is_none() {
             for (id, (Lease { ttl, .. }, renewed)) in ended {
                 self.expired += 1;

@@ -68,7 +68,7 @@ use stop::until_signal;
 use synchronise::synchronise;
 use temporary_engine::request_or_run;
 
-const NO_TIME_LIMIT: Duration = Duration::from_hours(876000);
+const NO_TIME_LIMIT: Duration = Duration::from_hours(36_500 * 24);
 /// Interval at which `sync-peer wait` checks whether the synchronisation is stuck.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -9,7 +9,7 @@ const MANY: usize = 10;
 /// The source counts as emptied if this many of its entries have lost all files for each entry that still has one.
 const EMPTIED_PER_SURVIVOR: usize = 10;
 /// A user is expected to notice a mistake within this time. Old versions must be kept this long to undo one.
-const SAFE_AGE: Duration = Duration::from_hours(168);
+const SAFE_AGE: Duration = Duration::from_hours(7 * 24);
 
 /// The files that a run would remove from the backup.
 #[derive(Default)]

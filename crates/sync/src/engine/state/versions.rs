@@ -11,7 +11,7 @@ use crate::folder::{FileSystem, Store};
 use crate::merge::{ContentId, History, WallTime};
 
 /// Time within which a user is expected to notice a mistake. Old versions must be kept at least this long to undo one.
-const SAFE_AGE: Duration = Duration::from_hours(168);
+const SAFE_AGE: Duration = Duration::from_hours(7 * 24);
 
 /// Retention limits for old versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -458,7 +458,7 @@ fn peers_can_read_compressed_event_log() {
 
 #[test]
 fn peer_catches_up_after_a_year_offline() {
-    const YEAR: Duration = Duration::from_hours(8784);
+    const YEAR: Duration = Duration::from_hours(366 * 24);
     let mut net = Net::new(3);
     for name in ["deleted", "changed here", "changed there", "changed by both", "same"] {
         net.save(0, name, "old");

@@ -14,7 +14,7 @@ use crate::peer::error::Error;
 use crate::peer::home::{Home, read_json, write_json};
 
 const FILE: &str = "limits.json";
-pub const DEFAULT: Keep = Keep { age: Duration::from_hours(720), bytes: Keep::DEFAULT_BYTES };
+pub const DEFAULT: Keep = Keep { age: Duration::from_hours(30 * 24), bytes: Keep::DEFAULT_BYTES };
 const DAY: Duration = Duration::from_hours(24);
 /// Minimum interval between two warnings of `sync-peer run` about the same limit.
 pub(in crate::peer) const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
