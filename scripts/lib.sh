@@ -481,3 +481,13 @@ now_ms() {
     esac
     sed 's/\.\(..\) .*/\10/' "$proc/uptime" 2>/dev/null || perl -MTime::HiRes=time -le 'print int(time * 1000)'
 }
+
+# use_cross_toolchain: selects the toolchain of .ci/cross.sh, and sets any_version. That toolchain is older than our
+# rust-version, so it must unlock the functions that have become stable since.
+use_cross_toolchain() {
+    # shellcheck disable=SC2034 # for the caller
+    any_version=yes
+    PATH=$root/target/ci-cross/bin:$PATH
+    export RUSTC_BOOTSTRAP=1
+    export RUSTFLAGS="${RUSTFLAGS:-} -Zcrate-attr=feature(bool_to_result,result_option_map_or_default,trim_prefix_suffix) -Aunused_features"
+}

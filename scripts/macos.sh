@@ -94,7 +94,7 @@ need_cargo
 cd "$root"
 has_target() { [ -d "$(rustc --print target-libdir --target $target)" ]; }
 any_version=''
-has_target || PATH=$root/target/ci-cross/bin:$PATH any_version=yes # from .ci/cross.sh
+has_target || use_cross_toolchain
 has_target || lacks "run rustup target add $target"
 mkdir -p "$sdk"
 export SDKROOT="$sdk" MACOSX_DEPLOYMENT_TARGET=11.0 CARGO_TARGET_AARCH64_APPLE_DARWIN_LINKER=rust-lld

@@ -39,7 +39,7 @@ need gzip base64
 need_cargo
 has_target() { [ -d "$(rustc --print target-libdir --target $target)" ]; }
 any_version=''
-has_target || PATH=$root/target/ci-cross/bin:$PATH any_version=yes # from .ci/cross.sh
+has_target || use_cross_toolchain
 if ! has_target; then
     echo "no HTML file of netsim play: run rustup target add $target" >&2
     exit 3
