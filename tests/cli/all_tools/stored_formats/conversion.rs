@@ -249,6 +249,20 @@ fn first_run_keeps_the_files_of_an_unmounted_disk() {
 }
 
 #[test]
+fn first_run_follows_a_mounted_disk_whose_names_have_all_changed() {
+    let mut disk = None;
+    let mount = |sample: &Sample| {
+        disk = Mount::tmpfs(&sample.dir.join("source/objects"), "1M");
+        disk.is_some()
+    };
+    let Some(sample) = Sample::with_old_index(mount) else { return };
+    sample.shell("rm source/objects/*; echo today >source/objects/dump");
+    sample.run(NIGHT).expect(0);
+    assert_eq!(sample.shell("ls backup/objects"), "dump\n");
+    drop(disk);
+}
+
+#[test]
 fn first_run_sets_foreign_files_aside() {
     let sample = Sample::new(NIGHTS);
     sample

@@ -6,6 +6,36 @@ use crate::common::mount::Mount;
 const BACKUP: &str = "once docs --with b --send-only";
 
 #[test]
+fn missing_disk_is_noticed_although_some_of_its_names_exist() {
+    for (has_other_disk, stub) in [(false, "mkdir photos; echo new >log"), (true, "mkdir lost+found")] {
+        let site = Site::new();
+        let Some(disk) = Mount::tmpfs(&site.path("docs/data"), "1M") else { return };
+        site.shell("cd docs; touch kept; cd data; mkdir lost+found photos; echo old >log; touch photos/a photos/b");
+        site.back_up("");
+        // The second disk is mounted beside the first, so that it cannot get the same inode.
+        let other = Mount::tmpfs(&site.path("other"), "1M").unwrap();
+        drop(disk);
+        let _other = if has_other_disk { Mount::bind(&other.0, &site.path("docs/data")) } else { None };
+        site.shell(&format!("cd docs/data; {stub}"));
+        site.run(BACKUP).expect(1).expect_stderr(&["may be unmounted"]);
+        assert_eq!(site.shell("cat b/data/log; ls b/data/photos"), "old a b");
+    }
+}
+
+#[test]
+fn files_may_move_from_their_disk_into_its_mount_point() {
+    let site = Site::new();
+    let Some(disk) = Mount::tmpfs(&site.path("docs/data"), "1M") else { return };
+    site.shell("cd docs/data; mkdir photos; touch photos/a photos/b photos/c");
+    site.back_up("");
+    site.shell("cp -a docs/data/photos .; rm photos/c");
+    drop(disk);
+    site.shell("mv photos docs/data");
+    site.back_up("");
+    assert_eq!(site.shell("ls b/data/photos"), "a b");
+}
+
+#[test]
 #[ignore = "slow"]
 fn dead_mount_fails_only_itself_in_a_backup() {
     let site = Site::new();

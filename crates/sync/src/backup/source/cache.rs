@@ -29,8 +29,8 @@ const HAS_LINKS: u8 = 16;
 /// What the guard needs to know about the last run, if that run has left no cache of this format.
 #[derive(Default)]
 pub(crate) struct Seed {
-    /// Each directory below the top, with true for a mount point.
-    pub(crate) directories: BTreeMap<RelPath, bool>,
+    /// The directories below the top.
+    pub(crate) places: BTreeMap<RelPath, Place>,
     pub(crate) held: BTreeSet<RelPath>,
     pub(crate) copied: usize,
 }
@@ -64,13 +64,8 @@ impl Cache {
     }
 
     pub(super) fn seeded(seed: &Seed) -> Self {
-        let mut cache = Self { held: seed.held.clone(), copied: seed.copied, ..Self::default() };
-        for (path, is_mount_point) in &seed.directories {
-            // The identity is unknown, so the comparison looks for the earlier names in each mount point.
-            let place = if *is_mount_point { Place::Mounted(0) } else { Place::Ordinary };
-            cache.view.hidden.insert(path.clone(), place);
-        }
-        cache
+        let view = View { nodes: BTreeMap::new(), hidden: seed.places.clone() };
+        Self { view, held: seed.held.clone(), copied: seed.copied, ..Self::default() }
     }
 
     /// Returns true if the cache knows the files of the last run.

@@ -13,6 +13,8 @@ use crate::backup::destination::{Destination, Move};
 use crate::folder::BackupDisk;
 use crate::merge::{ContentId, ListingId, RelPath};
 
+/// Each disk with ext4 has this directory, so it does not show which disk is mounted.
+const LOST_AND_FOUND: &[u8] = b"lost+found";
 const NO_DISK: &str = "its files are missing, and its disk may be unmounted, so the backup keeps them. To delete them \
                        there, remove the directory";
 
@@ -161,7 +163,7 @@ struct Comparison<'a, D: BackupDisk> {
     plan: Plan,
     /// The directories that the backup lacks, in those that it has. They are compared last, because they may have been renamed.
     fresh: Vec<RelPath>,
-    /// The directories that are [`Place::Replaced`], and have none of their earlier names.
+    /// The directories that are [`Place::Replaced`], and look unmounted.
     unmounted: Vec<RelPath>,
 }
 
@@ -218,7 +220,9 @@ impl<D: BackupDisk> Comparison<'_, D> {
         let view = self.view;
         let node = &view.nodes[path];
         let items = self.blocks.items(self.disk, &node.items)?;
-        if matches!(node.place, Place::Replaced(_)) && self.looks_unmounted(path, &items, &old) {
+        if let Place::Replaced(is_mount_point) = node.place
+            && (self.has_no_old_name(path, &items, &old) || (!is_mount_point && self.lacks_most_files(path, &old)?))
+        {
             self.plan.directories.retain(|(other, _)| other != path);
             self.unmounted.push(path.clone());
             return Ok(());
@@ -291,11 +295,26 @@ impl<D: BackupDisk> Comparison<'_, D> {
         Ok(())
     }
 
+    /// Returns true if the directory has under half as many files as `old`. Names alone prove little in a bare mount
+    /// point, because programs create their directories and files there again.
+    fn lacks_most_files(&self, path: &RelPath, old: &[Entry]) -> io::Result<bool> {
+        let mut files = 0;
+        let mut directories = vec![path];
+        while let Some(directory) = directories.pop() {
+            let node = &self.view.nodes[directory];
+            files += self.blocks.items(self.disk, &node.items)?.len() as u64;
+            directories.extend(&node.subdirectories);
+        }
+        Ok(2 * files < old.iter().map(Entry::files).sum())
+    }
+
     /// Returns true if the directory has none of its `old` names, and the rules do not explain that.
-    fn looks_unmounted(&self, path: &RelPath, items: &[Item], old: &[Entry]) -> bool {
-        let is_old = |name: &[u8]| old.binary_search_by(|entry| entry.name[..].cmp(name)).is_ok();
+    fn has_no_old_name(&self, path: &RelPath, items: &[Item], old: &[Entry]) -> bool {
+        let is_old =
+            |name: &[u8]| name != LOST_AND_FOUND && old.binary_search_by(|entry| entry.name[..].cmp(name)).is_ok();
         let is_admitted = |entry: &Entry| {
-            path.join(&entry.name).is_ok_and(|path| !self.admission.ignores(&path, entry.listing().is_some()))
+            entry.name[..] != *LOST_AND_FOUND
+                && path.join(&entry.name).is_ok_and(|path| !self.admission.ignores(&path, entry.listing().is_some()))
         };
         let subdirectories = self.view.nodes[path].subdirectories.iter().map(RelPath::name);
         !items.iter().map(|item| &item.name[..]).chain(subdirectories).any(is_old) && old.iter().any(is_admitted)

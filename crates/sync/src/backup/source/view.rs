@@ -35,7 +35,7 @@ pub(super) struct Node {
 
 /// Shows whether a directory that has lost its files may be a mount point without its disk.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(crate) enum Place {
     Ordinary,
     /// Has the identity of the directory.
     Mounted(u64),

@@ -25,9 +25,14 @@ impl Indexed {
         self.known.is_held
     }
 
-    /// Returns the device of a directory, as [`Stat::device`] has it.
-    pub(crate) fn device_of_directory(&self) -> Option<u64> {
-        self.known.stamp.filter(|stamp| stamp.is_directory).map(|stamp| stamp.device)
+    /// Returns the device as [`Stat::device`] has it.
+    pub(crate) fn device(&self) -> Option<u64> {
+        self.known.stamp.map(|stamp| stamp.device)
+    }
+
+    /// Returns the inode as [`Stat::inode`] has it, if this is a directory.
+    pub(crate) fn inode_of_directory(&self) -> Option<u64> {
+        self.known.stamp.filter(|stamp| stamp.is_directory).map(|stamp| stamp.inode)
     }
 
     /// Returns true if `stat` looks like a fresh copy of the indexed file. Without birth times, the copy can have the same inode.
