@@ -66,7 +66,6 @@ while [ $# -gt 0 ]; do
 done
 if [ -n "$alone" ]; then
     [ "$action$units" = install_tools ] || fail "--units and --uninstall apply to all tools. Omit the names of tools" 2
-    profile=standalone
 fi
 [ -z "$units" ] || [ "$(uname -s)" != Darwin ] || fail "--units needs systemd, which macOS lacks" 2
 case $prefix in
@@ -92,8 +91,19 @@ check_writable() {
     [ -w "$existing" ] || fail "no permission to write to $existing. Choose another directory, such as --prefix ~/.local"
 }
 
+# Prints the profile for the executable $1. The small tools' link-time optimisation would take minutes for sync-peer.
+profile_of() {
+    case $1 in
+    netbelt | sync-peer) echo "$profile" ;;
+    *) echo standalone ;;
+    esac
+}
+
+# Prints the path of the built executable $1.
+built() { echo "${NETBELT_BIN:-$root/target/$(profile_of "$1")${alone:+/examples}}/$1"; }
+
 run_cargo() {
-    cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$profile" --locked "$@" ||
+    cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --locked "$@" ||
         fail "the build failed, and nothing was installed"
 }
 
@@ -102,10 +112,12 @@ build() {
     command -v cargo >/dev/null ||
         fail "cargo is missing. Install a Rust toolchain (https://rustup.rs), or set NETBELT_BIN to a directory with binaries"
     # One command for several tools would give each the features of the others.
-    for tool in $alone; do run_cargo --package netbelt-standalone --features "$tool" --example "$tool"; done
+    for tool in $alone; do
+        run_cargo --profile "$(profile_of "$tool")" --package netbelt-standalone --features "$tool" --example "$tool"
+    done
     [ -z "$alone" ] || return 0
     echo "The first build takes $build_minutes minutes on two cores."
-    run_cargo --bin netbelt
+    run_cargo --profile "$profile" --bin netbelt
     "$root/scripts/play.sh" >/dev/null || echo "Without that file, netsim play lacks the bugs of its menu 'Break a rule'."
 }
 
@@ -115,7 +127,7 @@ install_executable() {
     trap 'rm -rf "$stage" "$new"' EXIT
     change mkdir -p "$prefix/bin"
     # A machine that only installs NETBELT_BIN may lack strip.
-    strip -o "$new" "$bin/$1" 2>/dev/null || change cp "$bin/$1" "$new"
+    strip -o "$new" "$(built "$1")" 2>/dev/null || change cp "$(built "$1")" "$new"
     change chmod 755 "$new"
     change mv -f "$new" "$prefix/bin/$1"
 }
@@ -132,13 +144,14 @@ stage_all() {
     for source in "$root"/src/bin/*.rs; do
         tool=$(basename "$source" .rs)
         if [ "$tool" = netbelt ]; then set --; else set -- "$tool"; fi
-        stage_tool "$tool" "$bin/netbelt" "$@"
+        stage_tool "$tool" "$(built netbelt)" "$@"
     done
     cp "$root"/schemas/*.json "$stage/share/netbelt/schemas"
     cp "$root/scripts/floating-address.sh" "$root/docs/alerts.yml" "$stage/share/netbelt"
     # Messages name these pages.
     "$root/scripts/generate/manual.sh" "$stage/share/doc/netbelt" || fail "cannot copy the manual, and nothing was installed"
-    [ ! -f "$bin/../netsim-play.html" ] || cp "$bin/../netsim-play.html" "$stage/share/netbelt"
+    page=$(dirname "$(built netbelt)")/../netsim-play.html
+    [ ! -f "$page" ] || cp "$page" "$stage/share/netbelt"
     # If an earlier installation included the systemd units, install them again.
     ! grep -qs '^/lib/systemd/' "$prefix$list" || units=yes
     if [ -n "$units" ]; then
@@ -158,9 +171,8 @@ install_tools() {
     check_writable "$prefix/bin"
     check_writable "$prefix/share"
     [ -n "${NETBELT_BIN:-}" ] || build
-    bin=${NETBELT_BIN:-$root/target/$profile${alone:+/examples}}
     for tool in ${alone:-netbelt}; do
-        [ -x "$bin/$tool" ] || fail "cannot install the tools: $bin/$tool is missing"
+        [ -x "$(built "$tool")" ] || fail "cannot install the tools: $(built "$tool") is missing"
     done
 
     # Generate the completions and man pages in a temporary directory first, to learn which files will be installed.
@@ -170,7 +182,7 @@ install_tools() {
     trap 'exit 143' TERM
     mkdir -p "$stage/bin" "$stage/share/netbelt/schemas"
     for tool in $alone; do
-        stage_tool "$tool" "$bin/$tool"
+        stage_tool "$tool" "$(built "$tool")"
         cp -f "$root/schemas/$tool.schema.json" "$root/schemas/common.schema.json" "$stage/share/netbelt/schemas"
     done
     [ -n "$alone" ] || stage_all
