@@ -34,7 +34,7 @@
 //! 5. Drain the queue in `work_some` below, which ends the idle state, or in a `Chore` of `housekeeping.rs`, which does not. Code that fills it
 //!    outside `work_some` must clear `is_idle`.
 //! 6. If it holds paths, add them to `Engine::delays` in `waiting.rs` for the user, and to `is_undisturbed` in `install/move_directory.rs`.
-//! 7. Queues are not saved. Unless the first scan finds the work again, refill the queue in `open_with`.
+//! 7. Queues are not saved. Unless the first scan finds the work again, refill the queue in `Engine::open`.
 //!
 //! A new field of `Todo`, `Scanner`, `Shared` or [`Engine`] does not compile until it has a kind, a row and a trigger, or is listed as
 //! holding no work. Only a test that fills the queue shows that these are right.

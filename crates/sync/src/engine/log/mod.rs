@@ -9,7 +9,7 @@
 //! A compressed file is a sequence of zstd frames. Each frame holds whole batches, so it can be read independently. A crash during
 //! compression can store a batch twice, and the duplicate is ignored.
 //!
-//! `compact` and `checkpoint` keep old events out of memory.
+//! `super::compaction` and `checkpoint` keep old events out of memory.
 
 pub(super) mod checkpoint;
 pub(crate) mod erased;

@@ -29,7 +29,7 @@
 //! During an [outage](super::outage), a node ends its streams with `event: unavailable` and `{"error"}`, and rejects new watches with 503.
 //! The client resumes at another node.
 //!
-//! Sending changes takes at most an eighth of the node's time (`http::kv::pace`). A watcher's memory is limited to three pages of
+//! Sending changes takes at most an eighth of the node's time (`time_budget`). A watcher's memory is limited to three pages of
 //! events plus the kernel's send buffer (`WATCH_SEND_BUFFER` in `http::connection::hangup`). A watcher counts against the limit on watchers until its
 //! connection closes. The node notices immediately if the client closes or half-closes the connection.
 //!
