@@ -5,7 +5,7 @@
 //! - `target` is that destination: it applies the changes in batches.
 //! - `reader` finds the contents of a run, and `expiry` removes those that no run needs.
 //!
-//! All of it works on a [`BackupDisk`](crate::folder::BackupDisk), so the simulator runs the same code.
+//! All of it works on a `BackupDisk`, so the simulator runs the same code.
 
 pub(crate) mod catalog;
 pub(crate) mod destination;

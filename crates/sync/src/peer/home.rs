@@ -329,7 +329,7 @@ impl Home {
         Ok(read_folder(&self.base)?.source)
     }
 
-    /// Returns true for a backup whose runs are in the [catalog](crate::backup::catalog).
+    /// Returns true for a backup whose runs are in the catalog.
     pub fn stores_trees(&self) -> Result<bool, Error> {
         Ok(read_folder(&self.base)?.format == FORMAT_OF_TREES)
     }

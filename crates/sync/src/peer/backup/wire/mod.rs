@@ -1,4 +1,4 @@
-//! Carries the calls of a source to its [`Destination`](crate::backup::destination::Destination).
+//! Carries the calls of a source to its `Destination`.
 //!
 //! - `local` does that within one process.
 //! - `remote` does it through ssh, and `server` is the agent's end.
