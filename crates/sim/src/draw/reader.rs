@@ -1,4 +1,4 @@
-//! Parses the trace of any protocol. [`Look`](netbelt_wire::trace::Look) defines how a trace describes the state of a node.
+//! Parses the trace of any protocol. [`Look`](netbelt_wire::trace::facts::Look) defines how a trace describes the state of a node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead};
@@ -238,7 +238,7 @@ impl Reader {
         }
     }
 
-    /// Records a change of a node's visible state. See [`Look`](netbelt_wire::trace::Look) for the parts of that state.
+    /// Records a change of a node's visible state. See [`Look`](netbelt_wire::trace::facts::Look) for the parts of that state.
     fn look(&mut self, line: &Line, at: f64) {
         let Some(node) = line.index("id") else { return };
         let log = || Some((line.number("first")?, line.number("keep")?, line.entries()?));

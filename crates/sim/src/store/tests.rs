@@ -115,7 +115,7 @@ impl Pair {
         let mut restored = transfer.restorer.finish().unwrap();
         restored.keep_history(5000);
         check_past(&restored, &mut transfer.model);
-        for entry in self.log[transfer.entries..].iter() {
+        for entry in &self.log[transfer.entries..] {
             restored.apply_entry(entry.clone(), false);
         }
         assert!(restored == self.state, "the restored state has diverged");
