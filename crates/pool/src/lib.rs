@@ -5,7 +5,7 @@
 //!
 //! ```
 //! use std::num::NonZeroUsize;
-//! use crate::Pool;
+//! use netbelt_pool::Pool;
 //!
 //! # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
 //! let three = NonZeroUsize::new(3).unwrap();

@@ -72,7 +72,7 @@ impl TryFrom<Value> for Contender {
 ///
 /// ```no_run
 /// # async fn work(_: u64) {}
-/// # async fn example(client: crate::Client) -> Result<(), crate::Error> {
+/// # async fn example(client: netbelt_client::Client) -> Result<(), netbelt_client::Error> {
 /// let lock = client.lock("backup").await?;
 /// tokio::select! {
 ///     () = work(lock.token()) => {}

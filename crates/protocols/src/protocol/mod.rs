@@ -32,8 +32,8 @@
 //! ```
 //! use std::time::Duration;
 //!
-//! use crate::host::{Host, Output};
-//! use crate::protocol::{Effects, Input, Protocol};
+//! use netbelt_protocols::host::{Host, Output};
+//! use netbelt_protocols::protocol::{Effects, Input, Protocol};
 //! use netbelt_wire::time::Time;
 //!
 //! /// Counts received messages, and responds with the count once the count is durable.

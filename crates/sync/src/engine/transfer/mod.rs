@@ -109,8 +109,8 @@ impl Rights {
             Ok(batch) => batch,
             Err(bad) => return Ok(Err(bad.to_string())),
         };
-        if mutant!("sync_winner_by_local_clock") {
-            for event in &mut batch.events {
+        for event in &mut batch.events {
+            if mutant!("sync_winner_by_local_clock") {
                 event.time = event.time.min(shared.clock.wall);
             }
         }
