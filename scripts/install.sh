@@ -91,7 +91,7 @@ check_writable() {
     [ -w "$existing" ] || fail "no permission to write to $existing. Choose another directory, such as --prefix ~/.local"
 }
 
-# Prints the profile for the executable $1. The small tools' link-time optimisation would take minutes for sync-peer.
+# Prints the profile for the executable $1. Alone, sync-peer is optimised as in the whole toolkit, and not for size.
 profile_of() {
     case $1 in
     netbelt | sync-peer) echo "$profile" ;;
