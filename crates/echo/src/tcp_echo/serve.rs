@@ -218,8 +218,8 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     if !matches!(result, Err(Failure { kind: Kind::ClosedPipe, .. })) && events.written_within(DRAIN).await {
         totals(&output.past_close(), Some(result.is_ok() && !is_complete), &server, &events, started)?;
     }
-    let failure =
-        trouble.first_failure.get().filter(|_| is_complete || (options.count.is_some() && options.stores_uploads()));
+    let reports_failures = is_complete || (options.count.is_some() && options.stores_uploads());
+    let failure = if reports_failures { trouble.first_failure.get() } else { None };
     result.and(failure.map_or(Ok(()), |failure| Err(Failure::new(Kind::Closed, failure))))
 }
 

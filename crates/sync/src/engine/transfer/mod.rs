@@ -44,7 +44,10 @@ impl Rights {
     fn read_only_source<F: FileSystem>(&self, shared: &Shared<F>, from: DeviceId, batch: &Batch) -> Option<DeviceId> {
         let Event { author, seq, .. } = &batch.events[0];
         let is_adopted = self.adopted.get(author).is_some_and(|last| seq <= last);
-        self.read_only_device(shared.journal.author().device, from, *author).filter(|_| !is_adopted)
+        if is_adopted {
+            return None;
+        }
+        self.read_only_device(shared.journal.author().device, from, *author)
     }
 
     /// Returns the read-only device that makes the events of `author` unacceptable if they come `from` that peer.

@@ -101,7 +101,7 @@ impl<F: FileSystem> Engine<F> {
         };
         shared.troubles.lacking_room().chain(shared.todo.wanted().iter().filter(follows)).map(move |path| {
             let is_missing = shared.todo.is_wanted(path) && !self.installer.staged.contains_key(path);
-            let new = shared.journal.tree().at(path).filter(|_| is_missing).map_or(0, |node| size(&node.entry));
+            let new = if is_missing { shared.journal.tree().at(path).map_or(0, |node| size(&node.entry)) } else { 0 };
             Need {
                 new: shared.versions.space().needed_for(path, new),
                 old: shared.index.get(path).map_or(0, |known| in_blocks(size(&known.on_disk.entry))),

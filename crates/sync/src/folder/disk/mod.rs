@@ -113,7 +113,8 @@ impl Disk {
                 is_directory || is_metadata || path.parent() == RelPath::private("tmp").parent()
             }
         };
-        self.owner.filter(|_| !self.is_shared || (path.is_private() && is_record()))
+        let owner = self.owner?;
+        if !self.is_shared || (path.is_private() && is_record()) { Some(owner) } else { None }
     }
 
     fn at(root: Arc<OwnedFd>, path: PathBuf) -> Self {
