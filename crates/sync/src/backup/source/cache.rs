@@ -176,6 +176,7 @@ fn encode_place(place: Place, out: &mut Vec<u8>) {
     match place {
         Place::Ordinary => out.push(0),
         Place::Unknown => out.push(1),
+        Place::InMemory => out.push(4),
         Place::Replaced(is_mount_point) => out.extend([2, is_mount_point.into()]),
         Place::Mounted(identity) => {
             out.push(3);
@@ -190,6 +191,7 @@ fn decode_place(input: &mut Input<'_>) -> io::Result<Place> {
         1 => Place::Unknown,
         2 => Place::Replaced(input.byte()? == 1),
         3 => Place::Mounted(u64::from_le_bytes(input.array()?)),
+        4 => Place::InMemory,
         _ => return Err(invalid("place")),
     })
 }

@@ -5,6 +5,7 @@ use std::io;
 
 use super::admission::Admission;
 use super::blocks::{Block, Blocks};
+use super::disks::ReplacedDisks;
 use super::item::Item;
 use super::view::{Node, Place, View};
 use crate::backup::catalog::encoding::invalid;
@@ -12,11 +13,6 @@ use crate::backup::catalog::{Body, Entry, empty_listing, pair_up};
 use crate::backup::destination::{Destination, Move};
 use crate::folder::BackupDisk;
 use crate::merge::{ContentId, ListingId, RelPath};
-
-/// Each disk with ext4 has this directory, so it does not show which disk is mounted.
-const LOST_AND_FOUND: &[u8] = b"lost+found";
-const NO_DISK: &str = "its files are missing, and its disk may be unmounted, so the backup keeps them. To delete them \
-                       there, remove the directory";
 
 /// What a round has to send.
 #[derive(Default)]
@@ -155,40 +151,34 @@ pub(super) fn pairs<'a>(
     pair_up(own.filter_map(|(item, directory)| item.or(directory)), old, |own, old| own.name().cmp(&old.name))
 }
 
-struct Comparison<'a, D: BackupDisk> {
-    disk: &'a D,
-    blocks: &'a Blocks<D>,
-    view: &'a View,
-    admission: &'a Admission<'a>,
-    plan: Plan,
-    /// The directories that the backup lacks, in those that it has. They are compared last, because they may have been renamed.
-    fresh: Vec<RelPath>,
-    /// The directories that are [`Place::Replaced`], and look unmounted.
-    unmounted: Vec<RelPath>,
+/// What one round compares.
+pub(super) struct Sides<'a, D: BackupDisk> {
+    pub(super) disk: &'a D,
+    pub(super) blocks: &'a Blocks<D>,
+    pub(super) admission: &'a Admission<'a>,
+    pub(super) destination: &'a dyn Destination,
+    /// The backup's top directory.
+    pub(super) top: &'a Entry,
 }
 
-/// With `finds_moves`, the plan lacks the files of renamed directories.
+/// With `finds_moves`, the plan lacks the files of renamed directories. `confirmed` is the value of `--yes-delete`.
 pub(super) fn compare<D: BackupDisk>(
-    disk: &D,
-    blocks: &Blocks<D>,
+    sides: &Sides<'_, D>,
     view: &mut View,
-    admission: &Admission<'_>,
-    destination: &dyn Destination,
-    top: &Entry,
     finds_moves: bool,
+    confirmed: usize,
 ) -> io::Result<Plan> {
-    let mut comparison =
-        Comparison { disk, blocks, view, admission, plan: Plan::default(), fresh: Vec::new(), unmounted: Vec::new() };
-    let mut first = Vec::new();
-    comparison.directory(&RelPath::root(), Some(top), &mut first);
-    descend(destination, first, |path, old, next| comparison.entries(&path, old, next))?;
-    comparison.fresh_directories(finds_moves)?;
-    let Comparison { mut plan, unmounted, .. } = comparison;
-    list_leaves(&mut plan, destination)?;
-
-    for path in unmounted {
-        view.node_mut(&path).trouble = Some(NO_DISK.to_owned());
+    let (mut plan, disks) = Comparison::run(sides, view, finds_moves)?;
+    let unmounted = disks.unmounted(confirmed);
+    if !unmounted.is_empty() {
+        for (path, why) in unmounted {
+            view.node_mut(&path).trouble = Some(why);
+        }
+        // A comparison skips a directory with trouble, so the second plan leaves these as they are.
+        (plan, _) = Comparison::run(sides, view, finds_moves)?;
     }
+    list_leaves(&mut plan, sides.destination)?;
+
     for node in view.nodes.values_mut().filter(|node| node.trouble.is_none()) {
         if let Place::Replaced(is_mount_point) = node.place {
             node.place = if is_mount_point { Place::Mounted(node.identity) } else { Place::Ordinary };
@@ -197,7 +187,29 @@ pub(super) fn compare<D: BackupDisk>(
     Ok(plan)
 }
 
-impl<D: BackupDisk> Comparison<'_, D> {
+struct Comparison<'a, D: BackupDisk> {
+    sides: &'a Sides<'a, D>,
+    view: &'a View,
+    plan: Plan,
+    /// The directories that the backup lacks, in those that it has. They are compared last, because they may have been renamed.
+    fresh: Vec<RelPath>,
+    disks: ReplacedDisks,
+}
+
+impl<'a, D: BackupDisk> Comparison<'a, D> {
+    fn run(sides: &'a Sides<'a, D>, view: &'a View, finds_moves: bool) -> io::Result<(Plan, ReplacedDisks)> {
+        let mut this = Self { sides, view, plan: Plan::default(), fresh: Vec::new(), disks: ReplacedDisks::default() };
+        let mut first = Vec::new();
+        this.directory(&RelPath::root(), Some(sides.top), &mut first);
+        descend(sides.destination, first, |path, old, next| this.entries(&path, old, next))?;
+        // This precedes the search for moves, because a disk that is mounted elsewhere is still missing here.
+        for Gone { path, entry, .. } in &this.plan.gone {
+            this.disks.note_gone(path, entry, || sides.admission.ignores(path, entry.listing().is_some()));
+        }
+        this.fresh_directories(finds_moves)?;
+        Ok((this.plan, this.disks))
+    }
+
     /// Compares the directory's own entry, and adds it to `next` unless the listings are equal.
     fn directory(&mut self, path: &RelPath, old: Option<&Entry>, next: &mut Vec<(RelPath, ListingId)>) {
         let node = &self.view.nodes[path];
@@ -219,13 +231,10 @@ impl<D: BackupDisk> Comparison<'_, D> {
     fn entries(&mut self, path: &RelPath, old: Vec<Entry>, next: &mut Vec<(RelPath, ListingId)>) -> io::Result<()> {
         let view = self.view;
         let node = &view.nodes[path];
-        let items = self.blocks.items(self.disk, &node.items)?;
-        if let Place::Replaced(is_mount_point) = node.place
-            && (self.has_no_old_name(path, &items, &old) || (!is_mount_point && self.lacks_most_files(path, &old)?))
-        {
-            self.plan.directories.retain(|(other, _)| other != path);
-            self.unmounted.push(path.clone());
-            return Ok(());
+        let Sides { disk, blocks, .. } = self.sides;
+        let items = blocks.items(disk, &node.items)?;
+        if let Place::Replaced(is_mount_point) = node.place {
+            self.disks.add(path, is_mount_point, &old);
         }
         let mut has_work = false;
         let mut replaced = Vec::new();
@@ -250,7 +259,7 @@ impl<D: BackupDisk> Comparison<'_, D> {
             }
         }
         if has_work {
-            self.plan.work.push(Work { path: path.clone(), old: self.blocks.add(self.disk, &replaced) });
+            self.plan.work.push(Work { path: path.clone(), old: blocks.add(disk, &replaced) });
         }
         Ok(())
     }
@@ -263,7 +272,9 @@ impl<D: BackupDisk> Comparison<'_, D> {
         self.plan.files += 1;
         self.plan.bytes = self.plan.bytes.saturating_add(stamp.size);
         if let Some(old) = old.as_ref().filter(|old| old.size() != Some(stamp.size) || old.mtime != stamp.mtime) {
-            self.plan.donors.add(&join(directory, &item.name)?, old);
+            let path = join(directory, &item.name)?;
+            self.plan.donors.add(&path, old);
+            self.disks.note_changed(&path);
         }
         if stamp.links > 1 {
             // If the backup has the content under one of the names, all others must share that copy.
@@ -293,31 +304,6 @@ impl<D: BackupDisk> Comparison<'_, D> {
         let moved: HashSet<_> = self.plan.moves.iter().map(|moved| &moved.from).collect();
         self.plan.gone.retain(|gone| !moved.contains(&gone.path));
         Ok(())
-    }
-
-    /// Returns true if the directory has under half as many files as `old`. Names alone prove little in a bare mount
-    /// point, because programs create their directories and files there again.
-    fn lacks_most_files(&self, path: &RelPath, old: &[Entry]) -> io::Result<bool> {
-        let mut files = 0;
-        let mut directories = vec![path];
-        while let Some(directory) = directories.pop() {
-            let node = &self.view.nodes[directory];
-            files += self.blocks.items(self.disk, &node.items)?.len() as u64;
-            directories.extend(&node.subdirectories);
-        }
-        Ok(2 * files < old.iter().map(Entry::files).sum())
-    }
-
-    /// Returns true if the directory has none of its `old` names, and the rules do not explain that.
-    fn has_no_old_name(&self, path: &RelPath, items: &[Item], old: &[Entry]) -> bool {
-        let is_old =
-            |name: &[u8]| name != LOST_AND_FOUND && old.binary_search_by(|entry| entry.name[..].cmp(name)).is_ok();
-        let is_admitted = |entry: &Entry| {
-            entry.name[..] != *LOST_AND_FOUND
-                && path.join(&entry.name).is_ok_and(|path| !self.admission.ignores(&path, entry.listing().is_some()))
-        };
-        let subdirectories = self.view.nodes[path].subdirectories.iter().map(RelPath::name);
-        !items.iter().map(|item| &item.name[..]).chain(subdirectories).any(is_old) && old.iter().any(is_admitted)
     }
 }
 

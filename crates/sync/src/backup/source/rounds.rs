@@ -10,7 +10,7 @@ use netbelt_base::helpers::counted;
 use super::admission::{Admission, Omitted};
 use super::blocks::{self, Blocks, is_damage};
 use super::cache::{Cache, Seed};
-use super::compare::{Plan, compare};
+use super::compare::{Plan, Sides, compare};
 use super::deletions::Deletions;
 use super::doubts::Doubts;
 use super::guard::{Holds, Loss};
@@ -401,8 +401,9 @@ impl<'a, D: BackupDisk> Source<'a, D> {
     }
 
     fn make_plan(&mut self, finds_moves: bool) -> io::Result<Plan> {
-        let Self { disk, destination, blocks, cache, scan, top, .. } = self;
-        compare(*disk, blocks, &mut cache.view, &scan.admission, *destination, top, finds_moves)
+        let Self { disk, destination, options, blocks, cache, scan, top, .. } = self;
+        let sides = Sides { disk: *disk, blocks, admission: &scan.admission, destination: *destination, top };
+        compare(&sides, &mut cache.view, finds_moves, options.yes_delete.unwrap_or(0))
     }
 
     fn move_directories(&mut self) -> io::Result<()> {

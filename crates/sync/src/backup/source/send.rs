@@ -251,7 +251,9 @@ impl<'a, D: BackupDisk> Round<'a, D> {
 
     /// Identities repeat on each file system, and a snapshot has another device number. So the path of the mount point tells them apart.
     fn link_salt(&self, path: &RelPath) -> u64 {
-        let is_mounted = |at: &RelPath| self.view.nodes.get(at).is_some_and(|it| matches!(it.place, Place::Mounted(_)));
+        let is_mounted = |at: &RelPath| {
+            self.view.nodes.get(at).is_some_and(|it| matches!(it.place, Place::Mounted(_) | Place::InMemory))
+        };
         let hash = path.ancestors().find(is_mounted).map(|at| item::short_hash(at.as_bytes()));
         hash.map_or(0, |hash| u128::from_le_bytes(hash) as u64)
     }

@@ -39,9 +39,11 @@ pub(crate) enum Place {
     Ordinary,
     /// Has the identity of the directory.
     Mounted(u64),
+    /// A mounted tmpfs, which starts empty at each boot, with a new identity.
+    InMemory,
     /// It has never been readable.
     Unknown,
-    /// It has replaced one of the others, and has shown none of its files yet. True for a mount point.
+    /// It has replaced one of the others, and has not shown its files yet. True for a mount point.
     Replaced(bool),
 }
 

@@ -24,6 +24,7 @@ use crate::merge::{PRIVATE, RelPath, WallTime};
 /// Editors and git remove or empty a file with rules for a moment, so fresh rules count only after this time.
 const RULES_DELAY: Duration = Duration::from_millis(500);
 const BTRFS: u32 = 0x9123_683e;
+const TMPFS: u32 = 0x0102_1994;
 const SUBVOLUME: &str = "it is a nested subvolume, which a snapshot shows empty: back up a snapshot of it too, and \
                          then add --exclude for it here, or add --one-file-system";
 
@@ -204,7 +205,7 @@ impl<D: BackupDisk> Walk<'_, D> {
         let mut node = Node {
             identity: identity(&status),
             ctime: is_settled(status.ctime, listed_at).then_some(status.ctime),
-            place: place(self.previous.place(path), &status, is_mount_point(task, &status)),
+            place: place(disk, task, &status, self.previous.place(path)),
             must_list: has_rules || has_omissions,
             has_visible_file: items.iter().any(|item| item.stamp.is_file && !item.name.starts_with(b".")),
             has_links: items.iter().any(|item| item.stamp.links > 1),
@@ -338,13 +339,9 @@ impl<D: BackupDisk> Walk<'_, D> {
         if status.inode != 2 || path.is_root() {
             return false;
         }
-        let is_on_btrfs = disk.real_path().is_some_and(|root| {
-            rustix::fs::statfs(root.join(OsStr::from_bytes(path.as_bytes())))
-                .is_ok_and(|found| i128::from(found.f_type) as u32 == BTRFS)
-        });
         let is_covered = Skip::Mounts.is_among(self.pinned)
             || path.join(b"any name").is_ok_and(|inside| self.admission.ignores(&inside, false));
-        is_on_btrfs && !is_covered
+        is_on(disk, path, BTRFS) && !is_covered
     }
 }
 
@@ -360,9 +357,26 @@ fn combine(above: u64, own: &OwnRules) -> u64 {
     own.digest.map_or(above, |digest| above.rotate_left(1) ^ digest)
 }
 
-fn place(before: Option<Place>, status: &Status, is_mount_point: bool) -> Place {
-    let now = if is_mount_point { Place::Mounted(identity(status)) } else { Place::Ordinary };
-    if before.is_none_or(|before| before == now) { now } else { Place::Replaced(is_mount_point) }
+fn place(disk: &impl BackupDisk, task: &Task, status: &Status, before: Option<Place>) -> Place {
+    let is_mount_point = is_mount_point(task, status);
+    let mounted = Place::Mounted(identity(status));
+    let now = if !is_mount_point {
+        Place::Ordinary
+    } else if is_on(disk, &task.path, TMPFS) {
+        Place::InMemory
+    } else {
+        mounted
+    };
+    let is_same = before.is_none_or(|before| before == now || (is_mount_point && before == mounted));
+    if is_same { now } else { Place::Replaced(is_mount_point) }
+}
+
+/// Returns true if `path` is on a file system with this magic number.
+fn is_on(disk: &impl BackupDisk, path: &RelPath, magic: u32) -> bool {
+    disk.real_path().is_some_and(|root| {
+        rustix::fs::statfs(root.join(OsStr::from_bytes(path.as_bytes())))
+            .is_ok_and(|found| i128::from(found.f_type) as u32 == magic)
+    })
 }
 
 /// Reads the attributes of a directory, unless it is unchanged since `before`.

@@ -1,25 +1,79 @@
-//! Tests with an entry whose metadata cannot be read.
+//! Tests with mount points whose disk is missing, replaced or dead.
 
 use super::*;
 use crate::common::mount::Mount;
 
 const BACKUP: &str = "once docs --with b --send-only";
 
+/// Mounts a new directory of `disks` at `docs/data`, after `script` has filled it.
+fn mount_disk(site: &Site, name: &str, script: &str) -> Mount {
+    site.shell(&format!("mkdir -p docs/data disks/{name}; cd disks/{name}; {script}"));
+    Mount::bind(&site.path(&format!("disks/{name}")), &site.path("docs/data")).unwrap()
+}
+
+const FIRST_DISK: &str = "mkdir lost+found photos; echo old >log; echo a >photos/a; echo b >photos/b";
+
 #[test]
 fn missing_disk_is_noticed_although_some_of_its_names_exist() {
-    for (has_other_disk, stub) in [(false, "mkdir photos; echo new >log"), (true, "mkdir lost+found")] {
-        let site = Site::new();
-        let Some(disk) = Mount::tmpfs(&site.path("docs/data"), "1M") else { return };
-        site.shell("cd docs; touch kept; cd data; mkdir lost+found photos; echo old >log; touch photos/a photos/b");
-        site.back_up("");
-        // The second disk is mounted beside the first, so that it cannot get the same inode.
-        let other = Mount::tmpfs(&site.path("other"), "1M").unwrap();
-        drop(disk);
-        let _other = if has_other_disk { Mount::bind(&other.0, &site.path("docs/data")) } else { None };
+    let site = Site::new();
+    let Some(_disks) = Mount::ext4(&site.path("disks")) else { return };
+    let disk = mount_disk(&site, "first", FIRST_DISK);
+    site.back_up("");
+    drop(disk);
+    for stub in ["mkdir photos; echo newer >log", "touch photos/a photos/c photos/d"] {
         site.shell(&format!("cd docs/data; {stub}"));
-        site.run(BACKUP).expect(1).expect_stderr(&["may be unmounted"]);
+        site.run(&format!("{BACKUP} --yes-delete 9"))
+            .expect(1)
+            .expect_stderr(&["may be unmounted", "remove the directory"]);
         assert_eq!(site.shell("cat b/data/log; ls b/data/photos"), "old a b");
     }
+}
+
+#[test]
+fn other_disk_with_some_equal_names_needs_a_confirmation() {
+    for was_mount_point in [true, false] {
+        let site = Site::new();
+        let Some(_disks) = Mount::ext4(&site.path("disks")) else { return };
+        let first = was_mount_point.then(|| mount_disk(&site, "first", FIRST_DISK));
+        if first.is_none() {
+            site.shell(&format!("mkdir -p docs/data; cd docs/data; {FIRST_DISK}"));
+        }
+        site.back_up("");
+        drop(first);
+        let _second = mount_disk(&site, "second", "mkdir lost+found photos; touch log photos/x photos/y photos/z");
+        for option in ["", "--yes-delete 1"] {
+            site.run(&format!("{BACKUP} {option}")).expect(1).expect_stderr(&["may be unmounted", "--yes-delete 2"]);
+            assert_eq!(site.shell("cat b/data/log; ls b/data/photos"), "old a b");
+        }
+        site.back_up("--yes-delete 2");
+        assert_eq!(site.shell("ls b/data/photos"), "x y z");
+        site.shell("rm docs/data/photos/*");
+        site.back_up("");
+    }
+}
+
+#[test]
+fn files_may_move_to_another_disk() {
+    let site = Site::new();
+    let Some(_disks) = Mount::ext4(&site.path("disks")) else { return };
+    let first = mount_disk(&site, "first", FIRST_DISK);
+    site.back_up("");
+    drop(first);
+    let _second = mount_disk(&site, "second", "cp -a ../first/* .; rm log");
+    site.back_up("");
+    assert_eq!(site.shell("ls b/data"), "lost+found photos");
+}
+
+#[test]
+fn tmpfs_may_start_anew() {
+    let site = Site::new();
+    for name in ["monday", "tuesday"] {
+        let Some(_tmpfs) = Mount::tmpfs(&site.path("docs/tmp"), "1M") else { return };
+        site.shell(&format!("touch docs/kept docs/tmp/{name}"));
+        site.back_up("");
+        assert_eq!(site.shell("ls b/tmp"), name);
+    }
+    site.run(BACKUP).expect(1).expect_stderr(&["may be unmounted"]);
 }
 
 #[test]
