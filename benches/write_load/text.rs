@@ -64,9 +64,10 @@ fn http_response(input: &[u8]) -> Result<Option<usize>> {
             let digits = rest.iter().take_while(|byte| byte.is_ascii_digit());
             body_len = Some(digits.fold(0, |len, digit| 10 * len + usize::from(digit - b'0')));
         } else if let Some(body) = line.strip_prefix(b"\r\n") {
-            let len = body_len
-                .filter(|_| input.starts_with(b"HTTP/1.1 200"))
-                .ok_or_else(|| String::from_utf8_lossy(input))?;
+            let len = match body_len {
+                Some(len) if input.starts_with(b"HTTP/1.1 200") => len,
+                _ => return Err(String::from_utf8_lossy(input).into()),
+            };
             return Ok((body.len() >= len).then_some(input.len() - body.len() + len));
         }
     }

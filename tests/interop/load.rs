@@ -247,8 +247,13 @@ fn processor(pid: &str) -> Result<u64> {
 /// Keeps `WINDOW` queries in flight for `seconds`, and prints the rate of successful responses.
 fn load(port: u16, pid: &str, seconds: f64, mut write: impl FnMut(u64, &mut Vec<u8>)) -> Result<()> {
     let mut socket = Socket::bind()?;
-    let (mut number, mut open, mut heard) = (0, 0, Instant::now());
-    let (mut answers, mut errors, mut asked_bytes, mut answer_bytes) = (0_u64, 0_u64, 0, 0);
+    let mut number = 0;
+    let mut open = 0;
+    let mut heard = Instant::now();
+    let mut answers = 0_u64;
+    let mut errors = 0_u64;
+    let mut asked_bytes = 0;
+    let mut answer_bytes = 0;
     let mut queries = vec![Vec::new(); BATCH];
     let begun = Instant::now();
     let mut measured: Option<(Instant, u64)> = None;
@@ -260,7 +265,8 @@ fn load(port: u16, pid: &str, seconds: f64, mut write: impl FnMut(u64, &mut Vec<
         if let Some((since, before)) = measured
             && since.elapsed().as_secs_f64() >= seconds
         {
-            let (used, took) = ((processor(pid)? - before) as f64 / 1e9, since.elapsed().as_secs_f64());
+            let used = (processor(pid)? - before) as f64 / 1e9;
+            let took = since.elapsed().as_secs_f64();
             return say(&json!({
                 "per_processor_second": (answers as f64 / used).round(),
                 "per_second": (answers as f64 / took).round(),
@@ -372,7 +378,8 @@ fn flood(port: u16, seconds: f64, rate: u64) -> Result<()> {
         let mut put = Vec::new();
         let args = [&b"6:target20:"[..], &id(1), b"5:token8:whatever1:v100:", &[b'v'; 100]].concat();
         query(0, "put", &id(0), &args, true, &mut put);
-        let (begun, mut sent) = (Instant::now(), 0_u64);
+        let begun = Instant::now();
+        let mut sent = 0_u64;
         while begun.elapsed() < duration {
             let due = (begun.elapsed().as_secs_f64() * rate as f64) as u64;
             let batch = (due - sent).min(BATCH as u64) as usize;
@@ -387,7 +394,9 @@ fn flood(port: u16, seconds: f64, rate: u64) -> Result<()> {
         Ok(sent)
     });
     let mut socket = Socket::bind()?;
-    let (begun, mut took, mut lost) = (Instant::now(), Vec::new(), 0);
+    let begun = Instant::now();
+    let mut took = Vec::new();
+    let mut lost = 0;
     while begun.elapsed() < duration {
         let mut ping = Vec::new();
         let number = took.len() as u32 + lost;
@@ -431,8 +440,12 @@ fn fill(node: SocketAddrV4, count: u32) -> Result<()> {
         let source = [ControlMessage::Ipv4PacketInfo(&source)];
         sendmsg(fd, &[IoSlice::new(message)], &source, MsgFlags::MSG_DONTWAIT, Some(&to))
     };
-    let (mut next, mut open, mut heard) = (0, 0, Instant::now());
-    let (mut stored, mut refused, mut lost) = (0, 0, 0);
+    let mut next = 0;
+    let mut open = 0;
+    let mut heard = Instant::now();
+    let mut stored = 0;
+    let mut refused = 0;
+    let mut lost = 0;
     let mut came = Vec::new();
     while next < count || open > 0 {
         while open < WINDOW as u32 / 2 && next < count {

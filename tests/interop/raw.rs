@@ -63,7 +63,8 @@ impl Raw {
     ) -> Self {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         socket.set_read_timeout(Some(Duration::from_millis(20))).unwrap();
-        let (addr, stop) = (socket.local_addr().unwrap(), Arc::new(AtomicBool::new(false)));
+        let addr = socket.local_addr().unwrap();
+        let stop = Arc::new(AtomicBool::new(false));
         let ((sender, heard), stopped) = (mpsc::channel(), stop.clone());
         let thread = thread::spawn(move || {
             let mut buffer = [0; 4096];

@@ -10,9 +10,12 @@ use crate::{files, root, skip};
 pub(crate) fn listed(options: &[&str]) -> Vec<String> {
     let mut git = Command::new("git");
     git.args(["-c", "safe.directory=*", "ls-files", "-z"]).args(options).current_dir(root());
-    let Some(listed) = git.output().ok().filter(|_| root().join(".git").exists()) else {
-        skip::skip("a git repository");
-        return Vec::new();
+    let listed = match git.output() {
+        Ok(listed) if root().join(".git").exists() => listed,
+        _ => {
+            skip::skip("a git repository");
+            return Vec::new();
+        }
     };
     assert!(listed.status.success(), "{}", String::from_utf8_lossy(&listed.stderr));
     String::from_utf8_lossy(&listed.stdout).split_terminator('\0').map(str::to_owned).collect()

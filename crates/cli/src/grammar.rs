@@ -162,7 +162,8 @@ impl Translation {
         let option = |name| Some((find_option(command, name)?, Some(name)));
         if let Some(port) = port {
             // For a client of the DHT, `--listen` is only the source address.
-            let own = option("--bootstrap").filter(|_| has_positionals).or(option("--port")).or(option("--listen"));
+            let bootstrap = if has_positionals { option("--bootstrap") } else { None };
+            let own = bootstrap.or(option("--port")).or(option("--listen"));
             let (place, name) = own.or(main_address(command)).filter(|(_, name)| name.is_some() || !has_positionals)?;
             self.words.extend(name.map(OsString::from));
             if is_address(place) {

@@ -51,14 +51,13 @@ impl Functions {
                 .contains(command.first()?.as_bytes())
                 .then_some((&["bash", "-c", r#""$@""#, "bash"][..], command))?,
         };
-        let definitions =
-            [OsString::from("env")].into_iter().chain(self.0.iter().map(|(_, variable)| variable.clone()));
-        Some(
-            definitions
-                .filter(|_| is_remote)
-                .chain(bash.iter().map(OsString::from))
-                .chain(rest.iter().cloned())
-                .collect(),
-        )
+        let mut words = Vec::new();
+        if is_remote {
+            words.push(OsString::from("env"));
+            words.extend(self.0.iter().map(|(_, variable)| variable.clone()));
+        }
+        words.extend(bash.iter().map(OsString::from));
+        words.extend_from_slice(rest);
+        Some(words)
     }
 }

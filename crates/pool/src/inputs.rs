@@ -166,8 +166,8 @@ impl Inputs {
                 let why = Curable::new(why, &[Cure::new("for an empty value", &["--keep-blank"])]);
                 return Err(failed(io::Error::new(io::ErrorKind::InvalidData, why)));
             }
-            match others.last_mut().filter(|_| is_linked) {
-                Some(previous) => {
+            match others.last_mut() {
+                Some(previous) if is_linked => {
                     if !layout.wraps && previous.rows.len() != table.rows.len() {
                         let one = previous.rows.len();
                         let other = table.rows.len();
@@ -176,7 +176,7 @@ impl Inputs {
                     }
                     previous.link(&table, layout.wraps).ok_or_else(|| Error::TooMuch { from: source.to_string() })?;
                 }
-                None => others.push(table),
+                _ => others.push(table),
             }
         }
         Ok(Self {

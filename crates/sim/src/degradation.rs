@@ -292,7 +292,7 @@ impl<S: Store> Run<S> {
             let server = self.servers[self.figures.writes as usize % self.servers.len()];
             let (term, leader) = self.leadership();
             self.terms.extend(leader.map(|_| term));
-            let node = leader.filter(|_| !S::FORWARDS).unwrap_or(server);
+            let node = if S::FORWARDS { server } else { leader.unwrap_or(server) };
             let set = Operation::Set { key: "key".into(), value: vec![b'v'; VALUE_BYTES].into(), condition: None };
             self.open.insert(id, self.world.now());
             self.figures.writes += 1;

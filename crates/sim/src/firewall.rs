@@ -67,7 +67,10 @@ pub(crate) fn check<W: Walled>(run: &mut W, recovery: Duration) -> Result<(), St
     let world = run.world();
     let at_leader = world.rng().next_u64().is_multiple_of(3);
     let is_inbound = world.rng().next_u64().is_multiple_of(2);
-    let node = before.filter(|_| at_leader).map_or_else(|| pick(world.rng(), &all), |(leader, _)| leader);
+    let node = match before {
+        Some((leader, _)) if at_leader => leader,
+        _ => pick(world.rng(), &all),
+    };
     world.count(FIREWALL);
     for other in all.iter().copied().filter(|other| *other != node) {
         if is_inbound { world.cut(other, node) } else { world.cut(node, other) }

@@ -426,6 +426,7 @@ impl Totals {
             return on_reply(reply, Some(stamp.number), round_trip);
         }
         // Without an echoed stamp, the round-trip time is known only if one datagram was sent.
-        on_reply(reply, None, self.last_sent_at.filter(|_| self.sent == 1).map(|last| last.elapsed()));
+        let round_trip = if self.sent == 1 { self.last_sent_at.map(|last| last.elapsed()) } else { None };
+        on_reply(reply, None, round_trip);
     }
 }

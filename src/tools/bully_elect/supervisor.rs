@@ -137,7 +137,8 @@ pub(super) struct SupervisorContext {
 impl SupervisorContext {
     /// Returns `None` if the node stops. Cancel safe.
     async fn next_event(&mut self) -> Option<Event> {
-        self.stop.run_until_cancelled(self.events.recv()).await?.filter(|_| !self.stop.is_cancelled())
+        let event = self.stop.run_until_cancelled(self.events.recv()).await?;
+        if self.stop.is_cancelled() { None } else { event }
     }
 }
 

@@ -36,8 +36,11 @@ fn bootstrap(text: &str) -> Result<Option<String>, String> {
 impl BootstrapOptions {
     /// Returns the `HOST:PORT` names of all bootstrap nodes.
     pub(super) fn names(&self) -> Vec<String> {
-        let mainline = MAINLINE.iter().filter(|_| self.mainline).map(|name| (*name).to_owned());
-        self.bootstrap.iter().flatten().cloned().chain(mainline).collect()
+        let mut names: Vec<_> = self.bootstrap.iter().flatten().cloned().collect();
+        if self.mainline {
+            names.extend(MAINLINE.iter().map(|name| (*name).to_owned()));
+        }
+        names
     }
 }
 

@@ -234,7 +234,10 @@ fn row(addr: &str, status: &Result<Status, Error>, nodes: &Statuses) -> (Vec<Str
 
 /// Returns the role for people, who would take a learner for a follower, and a removed member for a candidate.
 fn state(status: &Status) -> String {
-    status.raft().non_voter.filter(|_| status.role != "halted").unwrap_or_else(|| status.role.clone())
+    match status.raft().non_voter {
+        Some(non_voter) if status.role != "halted" => non_voter,
+        _ => status.role.clone(),
+    }
 }
 
 /// Returns true if a health message does not fit into the table.

@@ -123,7 +123,9 @@ async fn check_other_members(
 ) -> Result<(), Failure> {
     let requests =
         others.iter().flat_map(|(name, addrs)| addrs.iter().map(move |addr| (name, addr))).map(|(name, addr)| {
-            let (name, addr, mut client) = (*name, addr.clone(), Client::new([addr]));
+            let mut client = Client::new([addr]);
+            let addr = addr.clone();
+            let name = *name;
             client.status_timeout = STATUS_TIMEOUT;
             client.keyring = keyring.cloned();
             (name, addr.clone(), tokio::spawn(async move { client.status(&addr).await }))

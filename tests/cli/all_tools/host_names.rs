@@ -199,7 +199,8 @@ fn dht_finds_its_first_node_at_a_new_address() {
     let start = |number, flags: &[&str]| {
         Server::start(net.on(number, dht_node().args(["--json", "--listen", "0.0.0.0:6881"]).args(flags)))
     };
-    let (mut first, second) = (start(1, &[]), start(2, &["--bootstrap", "first:6881"]));
+    let mut first = start(1, &[]);
+    let second = start(2, &["--bootstrap", "first:6881"]);
     second.process.out.event("bootstrapped");
     // With a neighbour, the second node is never alone.
     let flags = ["--json", "--listen", "0.0.0.0:6882", "--bootstrap", &format!("{}:6881", Net::addr(2))];

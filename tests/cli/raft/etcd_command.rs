@@ -24,9 +24,9 @@ pub(super) fn tool(name: &str, dir: &Path, line: &str) -> Command {
         command.env_remove(name);
     }
     for word in line.split_whitespace() {
-        match word.split_once('=').filter(|_| word.starts_with(char::is_uppercase)) {
-            Some((name, value)) => command.env(name, value),
-            None => command.arg(word),
+        match word.split_once('=') {
+            Some((name, value)) if word.starts_with(char::is_uppercase) => command.env(name, value),
+            _ => command.arg(word),
         };
     }
     command

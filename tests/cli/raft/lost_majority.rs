@@ -55,7 +55,8 @@ fn forcing_new_cluster_keeps_all_acknowledged_keys() {
     let acknowledged = writers.stop();
     let before = cluster.converged();
     let survivor = cluster.leader();
-    let (id, dir) = (Cluster::id(survivor), cluster.dir().join(Cluster::id(survivor)));
+    let id = Cluster::id(survivor);
+    let dir = cluster.dir().join(Cluster::id(survivor));
     let old_cluster = status(cluster.addr(survivor)).unwrap()["clusterId"].clone();
     let others = [(survivor + 1) % 3, (survivor + 2) % 3];
     // The write must reach the leader before that steps down, so the slower kills follow it.

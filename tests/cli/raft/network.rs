@@ -165,10 +165,10 @@ fn snapshot_goes_on_after_broken_connection_and_shows_progress() {
     let total = eventually("a transfer under way", || {
         let status = status(leader.addr).map_err(|error| error.to_string())?;
         let transfer = &status["members"][1]["transfer"];
-        transfer["totalBytes"]
-            .as_u64()
-            .filter(|_| transfer["bytes"].as_u64() > Some(2_000_000))
-            .ok_or(status.to_string())
+        match transfer["totalBytes"].as_u64() {
+            Some(total) if transfer["bytes"].as_u64() > Some(2_000_000) => Ok(total),
+            _ => Err(status.to_string()),
+        }
     });
     link.break_connections();
     leader.set("during", "transfer");

@@ -159,7 +159,8 @@ fn data_can_be_dumped_through_follower() {
     let down = replicas.addr(other).to_string();
     let table = replica(&["status", &addr, &down]).expect(0).stdout;
     let rows: Vec<Vec<&str>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
-    let (id, leader_id) = (Replicas::id(follower), Replicas::id(leader));
+    let id = Replicas::id(follower);
+    let leader_id = Replicas::id(leader);
     assert_eq!((rows[1][0], rows[1][2], rows[1][4], rows[1][5]), (id.as_str(), "follower", leader_id.as_str(), "1"));
     assert_eq!((rows[2][1], rows[2][2]), (down.as_str(), "unreachable"));
     assert!(table.contains("cannot connect to"), "{table}");

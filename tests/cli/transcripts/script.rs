@@ -115,7 +115,8 @@ pub(super) fn script(steps: &[Step], pace: Pace<'_>) -> String {
             script += "echo\n"; // dht-get ends its line only on a terminal
         }
         let own = waits.iter().filter(|(end, _)| command.ends_with(end)).map(|(_, until)| *until);
-        for until in step.usual_wait().filter(|_| matches!(pace, Pace::Typed(_))).into_iter().chain(own) {
+        let usual = if matches!(pace, Pace::Typed(_)) { step.usual_wait() } else { None };
+        for until in usual.into_iter().chain(own) {
             writeln!(script, "poll {}", until.condition()).unwrap();
         }
     }

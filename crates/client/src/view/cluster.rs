@@ -177,8 +177,10 @@ impl Cluster {
         }
         let members = self.reference().into_iter().flat_map(|report| &report.members);
         let ids: BTreeSet<_> = members.filter_map(|member| member.id.clone()).collect();
-        let changed = ids.symmetric_difference(&self.member_ids).filter(|_| !self.member_ids.is_empty());
-        self.events.extend(changed.map(|id| Event::membership(now, id, ids.contains(id))));
+        if !self.member_ids.is_empty() {
+            let changed = ids.symmetric_difference(&self.member_ids);
+            self.events.extend(changed.map(|id| Event::membership(now, id, ids.contains(id))));
+        }
         self.member_ids = ids;
         // A node can fail before another node has reported its id.
         for event in &mut self.events {

@@ -50,9 +50,9 @@ impl Event {
             (other, _) => format!("is {other} in term {term}"),
         };
         // The sentence about a follower omits the reason, because the sentence about its leader has it.
-        let fact = match reason.filter(|_| name == "leader" || leader.is_none()) {
-            Some(reason) => format!("{fact}: {}", explain(reason)),
-            None => fact,
+        let fact = match reason {
+            Some(reason) if name == "leader" || leader.is_none() => format!("{fact}: {}", explain(reason)),
+            _ => fact,
         };
         let fields = json!({
             "state": name, "term": term, "leader": leader, "reason": reason, "role": name, "leaderId": leader,

@@ -162,8 +162,9 @@ fn conclude(options: &Options, scores: &[Score<'_>]) -> Result<(), Failure> {
         return if is_lossy { Err(Failure::new(Kind::No, "")) } else { Ok(()) };
     };
     let (kind, may_pass) = first.failure.expect("each address has an outcome");
-    let Some(wait) = options.wait.filter(|_| may_pass) else {
-        return Err(Failure::new(kind, "")); // the result has the cause
+    let wait = match options.wait {
+        Some(wait) if may_pass => wait,
+        _ => return Err(Failure::new(kind, "")), // the result has the cause
     };
     let others = match closed.count() as u64 {
         0 => String::new(),

@@ -53,9 +53,12 @@ fn tag_of(version: u64) -> HeaderValue {
 /// `version` is the version at which the items were read.
 pub(crate) fn listing(items: &[record::Item], more: bool, version: u64) -> Reply {
     let fitting = count_fitting(items);
-    let (items, more) = (&items[..fitting], more || fitting < items.len());
-    let next =
-        items.last().filter(|_| more).map_or(Next::End { next: () }, |last| Next::After(Named("next", &last.key)));
+    let more = more || fitting < items.len();
+    let items = &items[..fitting];
+    let next = match items.last() {
+        Some(last) if more => Next::After(Named("next", &last.key)),
+        _ => Next::End { next: () },
+    };
     let items = items.iter().map(|item| Item::new(&item.key, &item.record.current, item.record.lease));
     json(StatusCode::OK, &Listing { items: items.collect(), more, next, version })
 }

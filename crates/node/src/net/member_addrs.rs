@@ -87,8 +87,9 @@ impl<S: Copy + Eq> MemberAddrs<S> {
         let (preferred, hint) = if is_hint { (None, owned.clone()) } else { (owned.clone(), None) };
         let is_new = preferred.is_some() && given != stored.given.as_deref().or(first);
         if is_new || (moved && !is_at_same_addr && given.is_some()) {
-            let earlier = [first, logged.filter(|_| logged != first)].into_iter().filter(|addr| *addr != given);
-            let replaced = earlier.flatten().filter(|_| logged.is_some()).map(str::to_owned).collect();
+            let mut earlier = if logged.is_some() { vec![first, logged] } else { Vec::new() };
+            earlier.dedup();
+            let replaced = earlier.into_iter().filter(|addr| *addr != given).flatten().map(str::to_owned).collect();
             stored = StoredAddrs { given: owned, replaced, moved: moved || stored.moved, ..StoredAddrs::default() };
         } else if preferred.is_some() {
             stored.given = owned;
@@ -110,7 +111,7 @@ impl<S: Copy + Eq> MemberAddrs<S> {
         }
         let sources = [
             self.preferred.as_deref(),
-            reported.filter(|_| self.has_reported()),
+            if self.has_reported() { reported } else { None },
             logged.filter(|logged| !self.is_replaced(logged)),
             given.as_deref(),
             reported,

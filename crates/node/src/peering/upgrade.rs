@@ -288,9 +288,9 @@ pub(crate) async fn send_request(
 ) -> Result<Answered, DialError> {
     let (from, own_addr, keys) = from;
     let has_certificates = keys.is_some_and(|keys| keys.certified().is_some());
-    let http = |source: hyper::Error| match x509::rejection_in(&source).filter(|_| has_certificates) {
-        Some(why) => key_refusal(addr, why),
-        None => DialError::Http { addr: addr.to_owned(), source },
+    let http = |source: hyper::Error| match x509::rejection_in(&source) {
+        Some(why) if has_certificates => key_refusal(addr, why),
+        _ => DialError::Http { addr: addr.to_owned(), source },
     };
     let Dialled { stream, ends, node, .. } = in_time(addr, dial::dial(addr, CONNECT_TIMEOUT, keys)).await?.map_err(
         |source| match KeyMismatch::in_error(&source) {

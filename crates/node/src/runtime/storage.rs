@@ -63,9 +63,9 @@ pub(crate) fn start_writer<R: Wire + Send + 'static>(
 
 /// Returns the message of a node that halts after `error`. `dump` is the command that reads its directory without writing to it.
 pub(crate) fn halt_reason(error: &disk::Error, dump: Option<&str>) -> String {
-    match dump.filter(|_| matches!(error, disk::Error::NoSpace { .. })) {
-        Some(dump) => format!("{error}, or save its data with {dump}"),
-        None => error.to_string(),
+    match (error, dump) {
+        (disk::Error::NoSpace { .. }, Some(dump)) => format!("{error}, or save its data with {dump}"),
+        _ => error.to_string(),
     }
 }
 

@@ -28,9 +28,10 @@ pub fn have_writers(files: &[File]) -> io::Result<Vec<bool>> {
     command.args(["-w", "-n", "-P", "-d", "0-9999999", "-F", "pfaDi"]);
     let output = command.stdin(Stdio::null()).stderr(Stdio::null()).output()?;
     let own: Vec<_> = files.iter().map(File::as_raw_fd).collect();
-    find_writers(&String::from_utf8_lossy(&output.stdout), std::process::id(), &own)
-        .filter(|_| output.status.success())
-        .ok_or_else(|| io::Error::other("lsof has not listed all open files"))
+    match find_writers(&String::from_utf8_lossy(&output.stdout), std::process::id(), &own) {
+        Some(writers) if output.status.success() => Ok(writers),
+        _ => Err(io::Error::other("lsof has not listed all open files")),
+    }
 }
 
 #[derive(Default)]
@@ -50,8 +51,10 @@ fn find_writers(listing: &str, own_pid: u32, own: &[RawFd]) -> Option<Vec<bool>>
     for (field, value) in listing.lines().filter_map(|line| line.split_at_checked(1)) {
         match field {
             "p" => is_own = value.parse() == Ok(own_pid),
-            "f" => descriptors
-                .push(Descriptor { own_number: value.parse().ok().filter(|_| is_own), ..Descriptor::default() }),
+            "f" => {
+                let own_number = if is_own { value.parse().ok() } else { None };
+                descriptors.push(Descriptor { own_number, ..Descriptor::default() });
+            }
             "a" => descriptors.last_mut()?.is_read_only = value == "r",
             "D" => descriptors.last_mut()?.device = Some(value),
             "i" => descriptors.last_mut()?.inode = Some(value),

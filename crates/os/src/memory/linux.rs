@@ -63,8 +63,10 @@ fn cgroup_files(cgroups: &[u8], mounts: &[u8]) -> Vec<PathBuf> {
             // In a container, the mount can begin below the root of the hierarchy. If it begins above the root of a cgroup namespace, the
             // path to the group is unknown, but the mount's own limit applies.
             let below = group.strip_prefix(&root).ok().or_else(|| root.ends_with("..").then_some(Path::new("")));
-            for dir in below.filter(|_| is_own).into_iter().flat_map(Path::ancestors) {
-                files.extend(names.map(|name| point.join(dir).join(name)));
+            if is_own && let Some(below) = below {
+                for dir in below.ancestors() {
+                    files.extend(names.map(|name| point.join(dir).join(name)));
+                }
             }
         }
     }

@@ -270,8 +270,11 @@ impl Hosts {
                 host.state = State::Connecting;
                 host.was_lost = true;
             });
-            let message = ssh.close().await.message.filter(|_| matches!(why, ReadError::Closed));
-            notify(&format!("lost the connection to {name}: {}", message.unwrap_or_else(|| why.to_string())));
+            let cause = match (&why, ssh.close().await.message) {
+                (ReadError::Closed, Some(message)) => message,
+                _ => why.to_string(),
+            };
+            notify(&format!("lost the connection to {name}: {cause}"));
             let Some(again) = closing.run_until_cancelled(self.reconnect(index, &connector, &setup)).await else {
                 return;
             };

@@ -135,7 +135,9 @@ impl List {
     }
 
     fn warn_of_unmatched(&self, warn: &dyn Fn(&str)) {
-        if let Some(unmatched @ 1..) = self.seen.as_ref().filter(|_| self.has_new_jobs).map(Seen::unmatched) {
+        if self.has_new_jobs
+            && let Some(unmatched @ 1..) = self.seen.as_ref().map(Seen::unmatched)
+        {
             warn(&format!(
                 "no job matches {unmatched} of the commands in the job log: if the command, the batches or {{#}} have changed, finished \
                  jobs run again"

@@ -41,8 +41,7 @@ impl Concurrency {
     pub const DEFAULT: Self = Self::Percent(100);
 
     pub fn parse(text: &str) -> Result<Self, InvalidNumber> {
-        let parse =
-            |text: &str| text.parse::<usize>().ok().filter(|_| text.starts_with(|first: char| first.is_ascii_digit()));
+        let parse = |text: &str| if text.starts_with('+') { None } else { text.parse::<usize>().ok() };
         let number = match (text.strip_suffix('%'), text.strip_prefix('+'), text.strip_prefix('-')) {
             (Some(percent), ..) => parse(percent).filter(|percent| *percent > 0).map(Self::Percent),
             (_, Some(more), _) => parse(more).map(Self::More),

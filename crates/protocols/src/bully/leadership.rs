@@ -264,9 +264,9 @@ impl Bully {
         let Role::Follower { leader, .. } = self.role else { return };
         if leader.map_or(term == self.term(), |leader| leader == (from, term)) {
             self.no_vote_until = now;
+            let releases = self.config.quorum && self.patience.round_trip(from).is_some();
             // Without a known leader, the term may be a later one than the sender has led.
-            self.released_term =
-                leader.map(|(_, term)| term).filter(|_| self.config.quorum && self.patience.round_trip(from).is_some());
+            self.released_term = if releases { leader.map(|(_, term)| term) } else { None };
             self.schedule_election(now, reason, out);
         }
     }

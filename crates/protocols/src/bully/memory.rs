@@ -84,7 +84,10 @@ impl Bully {
     /// Returns how long a starting node must wait, because its previous process may have taken its term from the current second.
     pub(super) fn rest_of_second(&self, now: Time) -> Duration {
         let rest = |clock: Duration| Duration::from_secs(clock.as_secs() + 1) - clock;
-        self.first_term_clock(now).filter(|_| !mutant!("bully_first_term_repeats_second")).map_or(Duration::ZERO, rest)
+        match self.first_term_clock(now) {
+            Some(clock) if !mutant!("bully_first_term_repeats_second") => rest(clock),
+            _ => Duration::ZERO,
+        }
     }
 
     /// Reads the clock if this node knows no term.

@@ -88,7 +88,11 @@ impl Handovers {
     /// Finds stored items that other nodes may need, and returns the recipient and the id of each item. Each routing table change starts
     /// its own scan of the items, and the scans take turns.
     pub(super) fn next_offers(&mut self, now: Time, own: Id, table: &mut Table, items: &Items) -> Vec<(Contact, Id)> {
-        for change in table.take_changes().into_iter().filter(|_| items.len() > 0 && !mutant!("dht_no_handover")) {
+        let mut changes = table.take_changes();
+        if items.len() == 0 || mutant!("dht_no_handover") {
+            changes.clear();
+        }
+        for change in changes {
             self.passes.retain(|(other, _)| *other != change);
             if self.passes.len() < MAX_PASSES {
                 self.passes.push_back((change, None));

@@ -88,8 +88,8 @@ impl Kademlia {
                 Some(storing.method(place, self.config.port))
             }
             Purpose::Offer { target, is_put, .. } => {
-                let method = network.handovers.method(now, &network.items, pending.to, target);
-                method.filter(|_| network.handovers.waits_for(pending.to, target, is_put))
+                let method = network.handovers.method(now, &network.items, pending.to, target)?;
+                network.handovers.waits_for(pending.to, target, is_put).then_some(method)
             }
         }
     }

@@ -200,14 +200,20 @@ impl SearchState {
             }
             Search::Nodes(_) => false,
         };
-        let close = self.lookups.values().filter(|_| may_change).flat_map(Lookup::skipped);
+        if !may_change {
+            return BTreeSet::new();
+        }
+        let close = self.lookups.values().flat_map(Lookup::skipped);
         close.filter(|node| self.overdue.contains_key(node)).collect()
     }
 
     /// Returns the time until which the search must wait for close nodes that have not responded, because they may have the item.
     pub(super) fn waits_until(&self, timeout: Duration) -> Option<Time> {
+        if mutant!("dht_slow_holder_ignored") {
+            return None;
+        }
         let latest = self.overdue_holders().iter().map(|node| self.overdue[node].sent_at).max();
-        latest.map(|sent| sent + timeout).filter(|_| !mutant!("dht_slow_holder_ignored"))
+        latest.map(|sent| sent + timeout)
     }
 
     /// Returns the timed-out queries to send again, because a query or its response may have been lost. Each is repeated only once.

@@ -54,7 +54,10 @@ impl State {
                     self.change(key, |store| store.remove(version, key));
                     continue;
                 }
-                let created = self.store.record(key).filter(|_| *writes > 1).map_or(version, |old| old.created);
+                let created = match self.store.record(key) {
+                    Some(old) if *writes > 1 => old.created,
+                    _ => version,
+                };
                 let current = Versioned { value: Bytes::copy_from_slice(value), version };
                 let record = Record { current, created, writes: version.min(*writes), lease: *lease };
                 self.change(key, |store| store.put_as_is(key, record));

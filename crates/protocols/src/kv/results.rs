@@ -108,10 +108,14 @@ impl<'a> Replay<'a> {
         let version = self.version();
         let Past { store, position } = self.now;
         let mut found = self.items();
-        for step in (first..position).take_while(|_| delete.previous).filter_map(|at| store.changes.get(at)) {
-            step.previous().inspect(|record| found.push(&Bytes::copy_from_slice(step.key()), record));
-            if found.more {
-                break;
+        if delete.previous {
+            for step in (first..position).filter_map(|at| store.changes.get(at)) {
+                if let Some(record) = step.previous() {
+                    found.push(&Bytes::copy_from_slice(step.key()), &record);
+                }
+                if found.more {
+                    break;
+                }
             }
         }
         OpResult::Delete { version, deleted: position - first, items: found.items, more: found.more }

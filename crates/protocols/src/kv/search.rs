@@ -87,7 +87,10 @@ impl Search {
         }
         let mut versions = std::mem::take(&mut self.oldest).into_sorted_vec();
         versions.dedup();
-        let through = *versions.last().filter(|_| self.matches > self.capacity).unwrap_or(self.versions.end());
+        let through = match versions.last() {
+            Some(last) if self.matches > self.capacity => *last,
+            _ => *self.versions.end(),
+        };
         Searched::Found { versions, through }
     }
 

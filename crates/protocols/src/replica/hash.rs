@@ -174,8 +174,11 @@ impl Replica {
     pub(super) fn verdict(&self, at: Option<Offset>) -> Option<Answer> {
         let (hashed_at, hash) = self.hashing.own.filter(|(hashed_at, _)| Some(hashed_at.offset) >= at)?;
         let (reported_at, reported) = &self.hashing.follower_hashes;
-        let current = reported.iter().filter(|_| *reported_at == hashed_at);
-        let followers = current.map(|(id, theirs)| (*id, *theirs == hash)).collect();
+        let followers = if *reported_at == hashed_at {
+            reported.iter().map(|(id, theirs)| (*id, *theirs == hash)).collect()
+        } else {
+            BTreeMap::new()
+        };
         Some(Answer::Verified { at: hashed_at.offset, hash, followers })
     }
 }

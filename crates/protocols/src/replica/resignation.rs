@@ -74,7 +74,8 @@ impl Replica {
         let reach = |id| self.peers.get(&id).map(|peer| peer.last.reach());
         let has_campaigned = self.config.rule == Rule::Vote && self.highest_term > self.term();
         let longest = self.peers.keys().copied().max_by_key(|id| (reach(*id), *id == successor));
-        if peer != longest.filter(|_| has_campaigned).unwrap_or(successor) {
+        let chosen = if has_campaigned { longest.unwrap_or(successor) } else { successor };
+        if peer != chosen {
             return;
         }
         match self.pace.disk().pending(now) {

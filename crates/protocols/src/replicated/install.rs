@@ -143,10 +143,10 @@ impl<A: Application> Replicated<A> {
             }
         }
         // The snapshot may contain them.
-        for id in
-            self.tagged_before(Term(u64::MAX)).into_iter().filter(|_| !mutant!("lost_write_retried_after_snapshot"))
-        {
-            self.answer(id, Err(RequestError::OutcomeUnknown), out);
+        if !mutant!("lost_write_retried_after_snapshot") {
+            for id in self.tagged_before(Term(u64::MAX)) {
+                self.answer(id, Err(RequestError::OutcomeUnknown), out);
+            }
         }
         out.emit(Event::Changed { through: self.state.version() });
     }

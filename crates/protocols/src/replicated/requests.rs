@@ -81,7 +81,8 @@ impl<A: Application> Replicated<A> {
         match &request.work {
             Work::Write(write) if leader != self.raft.config().id => {
                 let tag = Tag { boot_nonce: self.raft.config().boot_nonce, request: id.0 };
-                let tagged = self.state.with_tag(write, tag).filter(|_| !mutant!("follower_answers_before_apply"));
+                let tagged =
+                    if mutant!("follower_answers_before_apply") { None } else { self.state.with_tag(write, tag) };
                 request.stage = Stage::Forwarded(term);
                 request.is_tagged = tagged.is_some();
                 self.counters.forwarded += 1;

@@ -308,9 +308,9 @@ impl Reader {
             .unwrap_or_else(|| Kind::Other(intern(&mut self.timeline.words.types, name.trim_end_matches("_reply"))));
         let answer = line.flag("granted").or(line.flag("success"));
         let mut text = format!("{name} from n{from} to n{to}");
-        match line.number("term").filter(|_| self.is_raft) {
-            Some(term) => text += &format!(", term {term}"),
-            None => {
+        match line.number("term") {
+            Some(term) if self.is_raft => text += &format!(", term {term}"),
+            _ => {
                 let facts = line.facts(&["msg", "from", "to", "type"]);
                 text += &if facts.is_empty() { facts } else { format!(": {facts}") };
             }

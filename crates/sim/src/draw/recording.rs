@@ -43,7 +43,8 @@ impl Recording {
                 let term = line.number("term");
                 let role =
                     json!({ "event": "role", "id": id, "state": state, "term": term, "voters": self.names.len() });
-                let reason = line.word("reason").filter(|_| state != Some("follower") || line.word("leader").is_none());
+                let has_leader = state == Some("follower") && line.word("leader").is_some();
+                let reason = if has_leader { None } else { line.word("reason") };
                 if state == Some("leader") && reason.is_some() && self.notes.len() <= MAX_LISTED_ELECTIONS {
                     self.notes
                         .extend(line.word("text").map(|text| format!("{:.3} s: {text}", line.time_us as f64 / 1e6)));

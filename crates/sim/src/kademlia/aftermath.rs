@@ -44,7 +44,7 @@ impl Aftermath {
         let newcomers: Vec<_> = (0..count).map(address).collect();
         let joins = newcomers.iter().copied().map(Step::Join).chain([Step::Settle]);
         let restarts = nodes.iter().chain(&newcomers).copied().map(Step::Restart);
-        let steps = joins.chain(restarts).filter(|_| count > 0).collect();
+        let steps = if count > 0 { joins.chain(restarts).collect() } else { VecDeque::new() };
         let has_state = rng.next_u64().is_multiple_of(2);
         let interval = Duration::from_millis(rng.next_u64() % 2000);
         Self { newcomers, has_state, interval, disks: Disks::default(), steps }

@@ -509,7 +509,8 @@ impl Nodes {
         let mut closest: Vec<_> = answers
             .filter_map(|(at, manner)| {
                 let machine = world.machine(*at)?.machine();
-                let has = machine.item(Family::V4, target).filter(|_| *manner == Manner::Honest).map(Item::seq);
+                let has =
+                    if *manner == Manner::Honest { machine.item(Family::V4, target).map(Item::seq) } else { None };
                 Some((machine.id(Family::V4)?.distance(target), has))
             })
             .collect();

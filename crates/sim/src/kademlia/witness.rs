@@ -156,7 +156,7 @@ impl Protocol for Witness {
         };
         let is_full = put.is_some() && self.machine.kept().0 == self.machine.config().limits.items;
         let targets: Vec<_> =
-            self.machine.items_since(0).take_while(|_| is_full).map(|stored| stored.item.target()).collect();
+            if is_full { self.machine.items_since(0).map(|stored| stored.item.target()).collect() } else { Vec::new() };
         let mut effects = Effects::new();
         self.machine.step(now, input, &mut effects);
         for effect in effects.drain() {

@@ -52,7 +52,8 @@ impl Clients {
         let node = node_number(node)?;
         let first = tick.answers.first()?;
         let outcome = if tick.is_refused() { Outcome::Failed(reason(first)) } else { Outcome::Waiting };
-        let proposal = first["index"].as_u64().zip(first["term"].as_u64()).filter(|_| tick.command == "propose");
+        let proposal =
+            if tick.command == "propose" { first["index"].as_u64().zip(first["term"].as_u64()) } else { None };
         let sentence = format!("The client asks n{node} to {}.", format!("{verb} {object}").trim_end());
         self.0.push_back(Request { node, verb, object, outcome, proposal });
         self.0.drain(..self.0.len().saturating_sub(MAX_REQUESTS));
@@ -71,10 +72,10 @@ impl Clients {
         }
         for request in self.waiting() {
             let is_wiped = tick.command == "wipe" && node_number(tick.arguments.trim()) == Some(request.node);
-            let outcome = match nodes.up(request.node).filter(|_| !is_wiped) {
-                None => Outcome::Failed(DISCONNECTED.to_owned()),
-                Some(up) if up.host.is_settled() => request.outcome_in_log::<S>(up.host.machine()),
-                Some(_) => Outcome::Waiting,
+            let outcome = match nodes.up(request.node) {
+                Some(up) if !is_wiped && up.host.is_settled() => request.outcome_in_log::<S>(up.host.machine()),
+                Some(_) if !is_wiped => Outcome::Waiting,
+                _ => Outcome::Failed(DISCONNECTED.to_owned()),
             };
             sentences.extend(request.end(outcome));
         }

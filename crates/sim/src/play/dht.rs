@@ -105,7 +105,8 @@ impl Playable for DhtScript {
 
     fn narrate(lookup: &mut Lookup, nodes: &Network, tick: &Tick<'_>) -> Option<Sentences> {
         let mut words = tick.arguments.split_whitespace();
-        let node = words.next().and_then(node_number).filter(|_| !tick.is_refused());
+        let first = words.next();
+        let node = if tick.is_refused() { None } else { first.and_then(node_number) };
         let mut news = Vec::new();
         match (tick.command, node) {
             ("put" | "get", Some(node)) => *lookup = Lookup::start(nodes, node, words.next().unwrap_or_default()),

@@ -244,7 +244,9 @@ fn role(before: &Facts, after: &Facts, is_pre_vote: bool, cause: Cause<'_>) -> O
     if ["state", "term", "leader", "pre_vote"].iter().all(|fact| before.get(*fact) == after.get(*fact)) {
         return None;
     }
-    let (state, term, has_led) = (after["state"].as_str()?, &after["term"], before["state"] == "leader");
+    let state = after["state"].as_str()?;
+    let term = &after["term"];
+    let has_led = before["state"] == "leader";
     let what = match (state, after["leader"].as_u64()) {
         ("leader", _) if has_led => format!("moves its leadership to term {term}"),
         ("leader", _) => format!("leads term {term}"),

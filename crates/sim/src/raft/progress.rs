@@ -148,7 +148,7 @@ impl Experiment for Progress {
 
 fn spawn(founders: Vec<NodeId>) -> Spawn<StoreNode> {
     Box::new(move |id, boot_nonce, records| {
-        let members = founders.iter().copied().filter(|_| founders.contains(&id));
+        let members = if founders.contains(&id) { founders.clone() } else { Vec::new() };
         // The log is short, so that a member needs a snapshot, and the leader compacts during the transfer.
         let config = raft::Config {
             batch_delay: Duration::from_millis(1),

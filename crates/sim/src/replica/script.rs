@@ -361,7 +361,8 @@ impl Scripted for ReplicaScript {
         let all = *self.guarantees.get_or_insert(own);
         self.guarantees =
             Some(Guarantees { votes: all.votes && own.votes, is_lossless: all.is_lossless && own.is_lossless });
-        self.checker.guarantees = self.guarantees.filter(|_| !self.is_wiped).unwrap_or_default();
+        self.checker.guarantees =
+            if self.is_wiped { Guarantees::default() } else { self.guarantees.unwrap_or_default() };
         self.check_count += 1;
         self.checker.on_settled(Time::after_epoch(Duration::from_micros(self.check_count)), Self::peer(node), machine)
     }

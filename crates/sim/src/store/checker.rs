@@ -163,7 +163,8 @@ fn check_order(Journal { calls, returns, .. }: &Journal, entries: &[Entries]) ->
     // The highest index that the first N answers have shown.
     let mut shown = vec![0];
     for Return { call, node, sight: Sight { seen, applied, .. }, .. } in returns {
-        let (call, entries) = (&calls[*call], &entries[*call]);
+        let entries = &entries[*call];
+        let call = &calls[*call];
         let question = &call.question;
         let mut index = *applied;
         if question.is_write() {

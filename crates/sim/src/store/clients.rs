@@ -56,8 +56,8 @@ impl Client {
         let now = world.now();
         let peers = world.peers().to_vec();
         let node = pick(world.rng(), &peers);
-        let Some(state) = world.machine(node).filter(|_| !world.is_asleep(node)).map(|node| node.machine.state())
-        else {
+        let awake = if world.is_asleep(node) { None } else { world.machine(node) };
+        let Some(state) = awake.map(|node| node.machine.state()) else {
             self.next_at = Some(now + Duration::from_millis(10));
             return;
         };
@@ -119,7 +119,8 @@ impl Client {
         let stalls = !matches!(self.role, Role::User) && dice.one_in(30);
         self.next_at = Some(now + dice.millis(if stalls { 1500 } else { 100 }));
         // The connection can break before the answer.
-        let sight = sight.filter(|_| !call.has_session() || !dice.one_in(16));
+        let is_lost = sight.is_some() && call.has_session() && dice.one_in(16);
+        let sight = if is_lost { None } else { sight };
         let holder = match (sight.as_ref().map(|sight| &sight.seen), &mut self.role) {
             (
                 seen @ (None

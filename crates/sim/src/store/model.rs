@@ -82,8 +82,8 @@ impl Model {
         self.index = index;
         let session = match entry {
             Entry::Plain(SessionRequest { session, .. }) => session.as_ref(),
-            Entry::Request(session, _) => session.as_ref().map(|(id, _)| id).filter(|_| self.switched_at.is_some()),
-            Entry::Skip(_) | Entry::Tick(_) | Entry::LimitHistory(_) => None,
+            Entry::Request(session, _) if self.switched_at.is_some() => session.as_ref().map(|(id, _)| id),
+            Entry::Request(..) | Entry::Skip(_) | Entry::Tick(_) | Entry::LimitHistory(_) => None,
         };
         if let Some((first, oldest)) = session.and_then(|id| self.sessions.get(id)) {
             return Some(self.repeat(first.clone(), *oldest));
@@ -212,7 +212,9 @@ impl Model {
             Op::Delete(delete) => {
                 let mut items = self.delete(|key, _| is_within(&delete.span, key));
                 let deleted = items.len() as u64;
-                items.retain(|_| delete.previous);
+                if !delete.previous {
+                    items.clear();
+                }
                 OpResult::Delete { version: self.running_version(), deleted, items, more: false }
             }
             Op::Get(get) => self.get(get),
@@ -238,7 +240,10 @@ impl Model {
         let (created, writes) = continued.map_or((version, 1), |old| (old.created, old.writes + 1));
         let new = Record { current: Versioned { value, version }, created, writes, lease };
         Rc::make_mut(&mut self.keys).insert(key.clone(), new.clone());
-        let items = old.iter().filter(|_| *previous).map(|old| item((key, old))).collect();
+        let items = match &old {
+            Some(old) if *previous => vec![item((key, old))],
+            _ => Vec::new(),
+        };
         self.events.push(Event { version, key: key.clone(), new: Some(new), old });
         OpResult::Put { version, lease, items, more: false }
     }

@@ -181,7 +181,9 @@ fn resume_below_the_floor_hides_no_change() {
                 let mut dice = Dice { rng: &mut rng, version: pair.model.version(), serial };
                 pair.step(&mut dice, false);
                 pair.hold(&mut dice);
-                resumed += (0..5).filter(|_| pair.resume(&mut dice)).count();
+                for _ in 0..5 {
+                    resumed += usize::from(pair.resume(&mut dice));
+                }
             }
             Ok(())
         };

@@ -35,7 +35,8 @@ impl FileHasher {
     pub fn new(size: u64, old: &Manifest) -> Self {
         let old_size = old.size();
         let is_of_use = size > WHOLE && old_size > WHOLE && Hasher::has_same_average(size, old_size);
-        let old = old.ranges().filter(|_| is_of_use).map(|(chunk, at)| (at.start, chunk, (at.end - at.start) as u32));
+        let ranges = is_of_use.then(|| old.ranges()).into_iter().flatten();
+        let old = ranges.map(|(chunk, at)| (at.start, chunk, (at.end - at.start) as u32));
         let data = 0..if size <= WHOLE { size } else { 0 }; // do not search for holes in small files
         Self {
             hasher: Hasher::new(size),

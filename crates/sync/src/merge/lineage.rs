@@ -51,7 +51,8 @@ impl History {
         let deletions = self.tree().records.iter().filter(|record| record.node.is_none());
         let deleted: BTreeSet<_> = deletions.map(|record| &record.path).collect();
         let before = move |path: &RelPath, end: Option<EventId>| {
-            let by_itself = |record: &Record| record.moved_from.as_deref().filter(|_| record.path == *path).cloned();
+            let by_itself =
+                |record: &Record| if record.path == *path { record.moved_from.as_deref().cloned() } else { None };
             let with_directory = |record: &Record| {
                 let parents = |(from, to): &(RelPath, RelPath)| {
                     if from.name() == to.name() { from.parent().zip(to.parent()) } else { None }

@@ -185,7 +185,8 @@ impl<D: Disk> Planner<'_, D> {
             let Some((want, have)) = want.zip(*have).filter(|(want, have)| want.is_alike(&have.entry)) else {
                 continue;
             };
-            let (path, heads) = ((*path).clone(), self.tree.heads(path));
+            let heads = self.tree.heads(path);
+            let path = (*path).clone();
             if *want != have.entry {
                 self.steps.push(Step::Touch { path, entry: want.clone(), heads });
             } else if heads != have.base {
@@ -248,7 +249,7 @@ impl<D: Disk> Planner<'_, D> {
         }
         let takers = std::iter::successors(Some(first), |nth| self.slots[*nth].target.filter(|taker| *taker != first));
         for to in takers.collect::<Vec<_>>().into_iter().rev() {
-            let instead_of = self.slots[to].have().filter(|_| !self.slots[to].is_emptied);
+            let instead_of = if self.slots[to].is_emptied { None } else { self.slots[to].have() };
             // A path must keep its old file until its new version is written. So rename the source file only if the source path is to be
             // deleted, or gets its new file from another rename. Otherwise copy the content.
             let is_free = |from: &Slot<'_>| !from.is_filled && (from.want.is_none() || from.source.is_some());

@@ -60,7 +60,7 @@ impl Group {
             UdpSocket::from_std(socket.into())
         };
         let v6 = open(Domain::IPV6, Ipv6Addr::UNSPECIFIED.into()).ok();
-        let only = interface.filter(|_| !netbelt_os::has_linux_calls()).map(str::to_owned);
+        let only = if netbelt_os::has_linux_calls() { None } else { interface.map(str::to_owned) };
         match open(Domain::IPV4, Ipv4Addr::UNSPECIFIED.into()) {
             Err(error) if v6.is_none() => Err(error),
             v4 => Ok(Self { v4: v4.ok(), v6, only }),

@@ -429,7 +429,7 @@ pub(super) fn past_versions(
 ) -> Result<Vec<(RelPath, Entry)>, String> {
     let path = path.clone();
     let is_file = !path.is_root() && history.tree().at(&path).is_none_or(|node| !node.entry.is_directory());
-    let last_edit = || history.before_last_edit(&path).filter(|_| is_file);
+    let last_edit = || if is_file { history.before_last_edit(&path) } else { None };
     let last = history.before_last_change(&path).or_else(last_edit);
     let last = last.ok_or_else(|| Error::UnknownPath(path.clone()).to_string())?;
     let past_at = |moment| history.past(moment).ok_or("the log does not have this event");

@@ -145,7 +145,8 @@ impl Surveyor {
                 }
                 Some(stat) => entry_of(disk, &path, stat, indexed).ok().or_else(|| before.or(logged).cloned()),
                 None if self.rules.is_ignored(&path, logged.is_some_and(Entry::is_directory)) => continue,
-                None => before.or(logged).filter(|_| is_within(&survey.unreadable, &path)).cloned(),
+                None if is_within(&survey.unreadable, &path) => before.or(logged).cloned(),
+                None => None,
             };
             let position = |id: &EventId| self.history.get(id).map(|event| (hash(event.author), event.seq));
             let state = PathState {

@@ -462,8 +462,10 @@ impl FileSystem for SimDisk {
         let bytes = &file.node(&mut state)?.bytes;
         let is_data = |block: &usize| bytes[block * BLOCK..].iter().take(BLOCK).any(|byte| *byte != 0);
         let blocks = bytes.len().div_ceil(BLOCK);
-        let first = (offset as usize / BLOCK..blocks).find(is_data).filter(|_| offset < bytes.len() as u64);
-        let Some(first) = first else { return Ok(None) };
+        if offset >= bytes.len() as u64 {
+            return Ok(None);
+        }
+        let Some(first) = (offset as usize / BLOCK..blocks).find(is_data) else { return Ok(None) };
         let end = (first..blocks).find(|block| !is_data(block)).map_or(bytes.len(), |block| block * BLOCK);
         Ok(Some(offset.max((first * BLOCK) as u64)..end as u64))
     }

@@ -367,7 +367,8 @@ impl State {
             }
         }
         // Moving a directory to another parent requires write permission on the moved directory.
-        for moved in [Some(old), new.filter(|_| how == Rename::Exchange)].into_iter().flatten() {
+        let exchanged = if how == Rename::Exchange { new } else { None };
+        for moved in [Some(old), exchanged].into_iter().flatten() {
             if old_directory != new_directory && is_directory(moved) {
                 self.check_writable(moved)?;
             }

@@ -85,7 +85,10 @@ fn mistake(verb: &str, run: &Run) -> Option<String> {
         ));
     }
     let is_mirror = |dir: &&PathBuf| Home::open(dir).and_then(|home| home.is_mirror()).unwrap_or(false);
-    if let Some(dir) = dirs().filter(|_| run.direction() == Direction::Both && !run.end_mirror).find(is_mirror) {
+    if run.direction() == Direction::Both
+        && !run.end_mirror
+        && let Some(dir) = dirs().find(is_mirror)
+    {
         return Some(format!("{} is a mirror: add --receive-only, or --end-mirror to send its changes", quoted(dir)));
     }
     match (run.send_only, run.receive_only, run.prefer) {

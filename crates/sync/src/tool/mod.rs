@@ -146,7 +146,8 @@ impl Tool for Args {
                 .await
             }
             Command::Once { run, dry_run: true, timeout, .. } => {
-                within(timeout.filter(|_| run.with.is_some()), dry_run::dry_run(&run, output)).await
+                let timeout = if run.with.is_some() { timeout } else { None };
+                within(timeout, dry_run::dry_run(&run, output)).await
             }
             // For `sync-peer once`, a signal is an error, because the synchronisation is then incomplete.
             Command::Once { run, timeout, dry_run: false, .. } => {

@@ -138,7 +138,8 @@ impl View {
 fn head(home: &Home, now: &Value) -> String {
     let files = now["files"].as_u64().unwrap_or_default();
     let conflicts = now["conflicts"].as_u64().unwrap_or_default();
-    let (left, bytes) = (&now["left"]["files"], now["left"]["bytes"].as_u64().unwrap_or_default());
+    let left = &now["left"]["files"];
+    let bytes = now["left"]["bytes"].as_u64().unwrap_or_default();
     let is = match left.as_u64().unwrap_or_default() {
         0 if now["settled"] == true => "up to date".to_owned(),
         0 => "checking for changes".to_owned(),

@@ -18,9 +18,9 @@ impl Url {
         let (scheme, rest) = text.split_once("://").unwrap_or_default();
         let is_https = scheme.eq_ignore_ascii_case("https");
         let addr = args::address(&without_ipv4_brackets(rest)).ok().filter(|addr| !addr.contains(['/', '@', '#', '?']));
-        match addr.filter(|_| is_https || scheme.eq_ignore_ascii_case("http")) {
-            Some(addr) => Ok(Self { is_https, addr }),
-            None => Err(format!("{text:?} must have the form http://HOST:PORT or https://HOST:PORT")),
+        match addr {
+            Some(addr) if is_https || scheme.eq_ignore_ascii_case("http") => Ok(Self { is_https, addr }),
+            _ => Err(format!("{text:?} must have the form http://HOST:PORT or https://HOST:PORT")),
         }
     }
 

@@ -79,7 +79,8 @@ fn status_endpoint_warns_about_rejected_member() {
     let data = cluster.dir().join(Cluster::id(victim));
     std::fs::rename(&data, dir.path().join("kept")).unwrap();
     cluster.restart(victim);
-    let (id, refuser) = (Cluster::id(victim), Cluster::id(leader));
+    let id = Cluster::id(victim);
+    let refuser = Cluster::id(leader);
     eventually("a warning at the leader", || {
         let warnings = warnings(&cluster, leader);
         let is_told =

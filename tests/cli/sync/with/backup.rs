@@ -20,7 +20,8 @@ fn stamps(root: &Path) -> Vec<(String, String, u64, i64, i64)> {
 fn thirty_nights_leave_the_source_alone_and_can_be_restored() {
     let Some(site) = Site::with_sshd() else { return };
     let Some(_disk) = Mount::tmpfs(&site.path("host/disk"), "40m") else { return };
-    let (docs, with) = (site.path("docs"), "--with web:~/disk/docs");
+    let docs = site.path("docs");
+    let with = "--with web:~/disk/docs";
     site.shell(
         "mkdir -p docs/album0; seq 100000 >docs/mail; echo 1 >docs/album0/a; echo 2 >docs/deed; ln -s deed docs/link",
     );

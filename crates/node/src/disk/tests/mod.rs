@@ -402,7 +402,8 @@ fn read_only_access_does_not_repair_torn_write() {
 #[test]
 fn log_reserves_enough_disk_space_for_snapshot() {
     let (root, mut log) = new_log(4096);
-    let (reserve, file) = (Reserve::default(), root.path().join("reserve"));
+    let reserve = Reserve::default();
+    let file = root.path().join("reserve");
     log.keep(reserve.clone());
     let mut keeper = log.reserve_file.take().unwrap();
     let mut keeps = |snapshot: u64, segments: u64| {

@@ -112,9 +112,12 @@ async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, t
     let (socket, session) = stream.get_ref();
     let leaf = session.peer_certificates().and_then(<[_]>::first);
     let signer = leaf.and_then(|leaf| keys?.signer_of(leaf));
-    let certificate = leaf.filter(|_| operator.is_none()).and_then(tls::node_name).zip(signer.clone());
+    let certificate = if operator.is_none() { leaf.and_then(tls::node_name).zip(signer.clone()) } else { None };
     let client_key = if leaf.is_some_and(tls::is_for_client) { signer } else { None };
-    let certifier = operator.filter(|_| leaf.is_some_and(|leaf| keys.is_none() || tls::issuer_name(leaf).is_none()));
+    let certifier = match leaf {
+        Some(leaf) if keys.is_none() || tls::issuer_name(leaf).is_none() => operator,
+        _ => None,
+    };
     let caller = Caller { ip, is_encrypted: true, certificate, client_key, is_certified: certifier.is_some() };
     if let Some(certifier) = certifier {
         socket.tether.tie_to_authorities(certifier.distrusted);

@@ -149,10 +149,12 @@ impl Share {
         }
         let room = async {
             loop {
-                match self.charge(Kind::Message, bytes).filter(|_| self.pools.may_overdraw()) {
-                    Some(charge) => return charge,
-                    None => tokio::time::sleep(ROOM_PAUSE).await,
+                if let Some(charge) = self.charge(Kind::Message, bytes)
+                    && self.pools.may_overdraw()
+                {
+                    return charge;
                 }
+                tokio::time::sleep(ROOM_PAUSE).await;
             }
         };
         let turn = async {

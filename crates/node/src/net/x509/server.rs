@@ -134,8 +134,9 @@ impl Certificates {
                 !matches!(error, rustls::Error::InvalidCertificate(CertificateError::NotValidYet))
             };
             let rejection =
-                new.loaded.own_rejection().filter(is_lasting).filter(|_| old.loaded.own_rejection().is_none());
-            let lost_name = new.loaded.own_name_rejection().filter(|_| old.loaded.own_name_rejection().is_none());
+                if old.loaded.own_rejection().is_none() { new.loaded.own_rejection().filter(is_lasting) } else { None };
+            let lost_name =
+                if old.loaded.own_name_rejection().is_none() { new.loaded.own_name_rejection() } else { None };
             if let Some(why) = rejection.or(lost_name).and_then(explain) {
                 return Err(contents.chain.error(why));
             }

@@ -610,9 +610,10 @@ impl<S: RosterProtocol> Admission for Roster<S> {
         }
         if !self.view.borrow().is_name_query_done {
             // A new node shows this reason. A node with data would take the rejection for a wrong configuration.
-            return Err(match self.wait().filter(|_| intro.hello.as_ref().is_some_and(|hello| !hello.has_begun)) {
-                Some(why) => Box::new(error(StatusCode::CONFLICT, &why)),
-                None => not_started(HeaderMap::new()),
+            let is_new = intro.hello.as_ref().is_some_and(|hello| !hello.has_begun);
+            return Err(match self.wait() {
+                Some(why) if is_new => Box::new(error(StatusCode::CONFLICT, &why)),
+                _ => not_started(HeaderMap::new()),
             });
         }
         let peers = self.peers();

@@ -35,7 +35,7 @@ pub(in crate::raft) fn rows(machine: &Replicated<impl Served>, members: &Members
         } else {
             machine.sent_snapshot(*id).map(|(bytes, total)| Transfer { bytes, total_bytes: Some(total) })
         };
-        let round_trip = raft.patience().round_trip(*id).filter(|_| link.is_some_and(|link| link.is_up));
+        let round_trip = if link.is_some_and(|link| link.is_up) { raft.patience().round_trip(*id) } else { None };
         RaftMember {
             round_trip_ms: round_trip.map(fractional_ms),
             transfer,

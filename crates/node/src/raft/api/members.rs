@@ -157,7 +157,7 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
         }
     };
     let mut at_addr = configuration.members().values().filter(|other| Seat::strip(&other.addr) == wanted.addr);
-    let reserved = at_addr.find_map(|other| Seat::vacant(&other.addr)).filter(|_| member.is_none());
+    let reserved = if member.is_none() { at_addr.find_map(|other| Seat::vacant(&other.addr)) } else { None };
     if reserved.is_none() && member.is_none() && is_stranger {
         let why = format!(
             "{id} has another --initial-cluster-token than {}, and was not added. Correct its --initial-cluster, or to join this \

@@ -187,8 +187,9 @@ impl NodeInfo {
         let unhealthy = self.health_of(machine, halted.as_deref()).into_fault();
         let unready = unhealthy.clone().or_else(|| self.readiness.fault());
         let has_data = state.cluster().is_some() || state.version() > 0;
+        let is_readable = halted.is_none() && has_data && self.removal(raft).is_none();
         Faults {
-            unreadable: unready.clone().filter(|_| halted.is_some() || !has_data || self.removal(raft).is_some()),
+            unreadable: if is_readable { None } else { unready.clone() },
             halted,
             unhealthy,
             unready,
@@ -289,7 +290,7 @@ impl NodeInfo {
 
     /// A disk that is always slow has not stalled. The node's reads show whether it is too slow.
     pub(in crate::raft) fn disk_stall(&self, raft: &Raft) -> Option<String> {
-        self.disk.stall_reason().filter(|_| self.disk.pending_write_time() >= raft.disk_stall_timeout())
+        if self.disk.pending_write_time() >= raft.disk_stall_timeout() { self.disk.stall_reason() } else { None }
     }
 
     pub(super) fn cannot_connect_to(&self, peer: NodeId) -> bool {

@@ -115,8 +115,9 @@ impl Call {
         let Self { body, encoding, max_inflated, share, vigil, waits, meter, .. } = self;
         // Boxed, so that the calls that wait for the store take little of the processor's cache.
         let reading = Box::pin(Inbox::new(body, encoding, max_inflated, share).into_only());
+        let vigil = if waits { vigil } else { None };
         Box::pin(async move {
-            let result = respond(&context, encoding, serve, reading, vigil.filter(|_| waits)).await;
+            let result = respond(&context, encoding, serve, reading, vigil).await;
             meter::finish(meter, result.as_ref().map_or_else(|status| status.code, |_| Code::Ok));
             result.unwrap_or_else(|status| failure(encoding, status))
         })

@@ -89,7 +89,8 @@ fn require_room(context: &Context, returns_records: bool) -> Result<(), Status> 
     if !returns_records {
         return Ok(());
     }
-    context.charge(0).ok().filter(|_| context.share.pools.may_overdraw()).map(drop).ok_or_else(|| Status::lacking(0))
+    let _charge = context.charge(0)?;
+    context.share.pools.may_overdraw().ok_or_else(|| Status::lacking(0))
 }
 
 pub(super) async fn txn(context: &Context, request: TxnRequest) -> Result<TxnResponse, Status> {

@@ -44,10 +44,10 @@ pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse
             header: None,
             version: ETCD_VERSION.to_owned(),
             db_size: size.cast_signed(),
-            leader: raft
-                .leader()
-                .filter(|_| halted.is_none())
-                .map_or(0, |leader| member_id(raft.configuration(), leader)),
+            leader: match raft.leader() {
+                Some(leader) if halted.is_none() => member_id(raft.configuration(), leader),
+                _ => 0,
+            },
             raft_index: raft.commit_index().0,
             raft_term: raft.hard_state().current_term.0,
             raft_applied_index: raft.last_applied().0,

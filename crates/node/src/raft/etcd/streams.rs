@@ -88,9 +88,10 @@ impl Inbox {
             let request = self.next(Some(Instant::now())).await?;
             let has_ended = (self.unread.is_empty() && self.body.is_end_stream())
                 || self.next(Some(Instant::now())).await?.is_none();
-            request
-                .filter(|_| has_ended)
-                .ok_or_else(|| Status::new(Code::InvalidArgument, "this method takes exactly one request"))
+            match request {
+                Some(request) if has_ended => Ok(request),
+                _ => Err(Status::new(Code::InvalidArgument, "this method takes exactly one request")),
+            }
         }
     }
 

@@ -228,7 +228,10 @@ impl Joiner {
     /// Replaces a TLS alert about an operator's certificate with its cause.
     fn explain(&self, error: JoinError) -> JoinError {
         let has_certificates = self.endpoint.settings.keyring.as_ref().is_some_and(|keys| keys.certified().is_some());
-        x509::rejection_in(&*error).filter(|_| has_certificates).map_or(error, Into::into)
+        match x509::rejection_in(&*error) {
+            Some(why) if has_certificates => why.into(),
+            _ => error,
+        }
     }
 
     async fn request(&self) -> Result<Accepted, JoinError> {

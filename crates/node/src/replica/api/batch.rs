@@ -91,7 +91,10 @@ fn parse(body: &Bytes, condition: Option<&Condition>) -> Result<(Vec<EncodedRequ
             ));
         }
         let Line { key, value, deleted, .. } = line.map_err(|error| invalid(&error.to_string()))?;
-        let key = key.filter(|_| value.is_some() != deleted).ok_or_else(|| invalid(Line::EXPECTED))?;
+        let key = match key {
+            Some(key) if value.is_some() != deleted => key,
+            _ => return Err(invalid(Line::EXPECTED)),
+        };
         let key = checked_key(key.into_owned().into())?;
         let operation = match value {
             Some(value) => Operation::Set {

@@ -174,10 +174,8 @@ impl Monitored<Replica> for NodeInfo {
             Some(_) => Health::ok(),
             None => {
                 // With votes, a node dials no peer before it has all names, so it knows nothing else about them.
-                let refusal = self
-                    .roster
-                    .refusal()
-                    .filter(|_| machine.config().rule != Rule::Vote || self.roster.unnamed().is_empty());
+                let waits_for_names = machine.config().rule == Rule::Vote && !self.roster.unnamed().is_empty();
+                let refusal = if waits_for_names { None } else { self.roster.refusal() };
                 let cause = refusal.map(Health::fault).or_else(|| self.unnamed_peers_message());
                 cause.unwrap_or_else(|| Health::no_leader(timeout_warning(machine)))
             }

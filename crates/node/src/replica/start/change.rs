@@ -73,7 +73,8 @@ pub(super) struct Change {
 impl Change {
     /// Returns the change that `machine` has not completed, if any.
     pub(super) fn read(dir: &Path, machine: &Replica) -> Result<Option<Self>, DataDirError> {
-        Ok(read_json(&dir.join(CHANGE), FORMAT)?.filter(|_| machine.promise().to.is_none()))
+        let change = read_json(&dir.join(CHANGE), FORMAT)?;
+        Ok(if machine.promise().to.is_none() { change } else { None })
     }
 
     pub(super) fn write(dir: &Path, past: &Past, is_stored: bool) -> Result<(), DataDirError> {

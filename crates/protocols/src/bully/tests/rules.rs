@@ -422,7 +422,9 @@ fn resigned_leader_is_reelected_except_in_sticky_mode() {
         assert_eq!(network.followed(), [Some(2)].into(), "quorum {is_quorum}, sticky {sticky}");
         network.run(6000);
         assert_eq!(network.followed(), [Some(if sticky { 2 } else { 3 })].into());
-        assert_eq!(network.violation.as_ref().filter(|_| is_quorum), None);
+        if is_quorum {
+            assert_eq!(network.violation, None);
+        }
     }
 }
 

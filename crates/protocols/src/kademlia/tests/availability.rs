@@ -132,7 +132,11 @@ fn search_waits_limited_time_for_slow_node() {
 fn copy_is_not_counted_if_it_cannot_be_read_back() {
     let mut net = Net::with_nodes(3);
     let asker = client(&mut net, at(1));
-    net.tamper = |from, reply| reply.item = reply.item.take().filter(|_| from != at(2));
+    net.tamper = |from, reply| {
+        if from == at(2) {
+            reply.item = None;
+        }
+    };
     let stored = net.put(asker, &item(0));
     assert_eq!((stored.copies, stored.missing), (2, 1));
 }
@@ -175,7 +179,11 @@ fn node_rejects_new_items_when_its_storage_is_full() {
 #[ignore = "slow"]
 fn item_is_stored_even_if_most_nodes_reject_writes() {
     let mut net = Net::with_nodes(100);
-    net.tamper = |from, reply| reply.token = reply.token.take().filter(|_| [at(17), at(51), at(88)].contains(&from));
+    net.tamper = |from, reply| {
+        if ![at(17), at(51), at(88)].contains(&from) {
+            reply.token = None;
+        }
+    };
     for number in 0..10 {
         let asker = client(&mut net, at(1));
         assert_eq!(net.put(asker, &item(number)).copies, 3, "item {number}");

@@ -123,7 +123,8 @@ pub(super) fn recover(state: &Node<RaftScript>, node: usize, initial_nodes: usiz
 /// Returns the Raft configuration of a node. A node that is added later starts with an empty member list.
 fn config(state: &Node<RaftScript>, node: usize, initial_nodes: usize) -> Config {
     let Settings { pre_vote, check_quorum, max_append } = state.settings;
-    let voters = (1..=initial_nodes).filter(|_| node <= initial_nodes).map(NodeId::numbered);
+    let known = if node <= initial_nodes { initial_nodes } else { 0 };
+    let voters = (1..=known).map(NodeId::numbered);
     let usual = Config::new(NodeId::numbered(node), (state.boot + 1) << 32, voters);
     Config {
         pre_vote,

@@ -121,7 +121,7 @@ fn told(position: Position) -> Answer {
 /// `replicate` or `snapshot`.
 pub(super) fn progress(nodes: &Nodes<RaftScript>, node: usize) -> Answer {
     let Some(raft) = nodes.machine(node) else { return Answer::is_down(node) };
-    let Some(progress) = raft.progress().filter(|_| raft.role() == RoleName::Leader) else {
+    let (RoleName::Leader, Some(progress)) = (raft.role(), raft.progress()) else {
         return Answer::Refused(Refusal::NotLeader { leader: raft.leader().map(number) });
     };
     let known = progress.iter().filter(|(peer, _)| number(**peer) != node).map(|(peer, progress)| {

@@ -275,8 +275,9 @@ impl Cluster {
                 _ => {}
             }
         }
-        for machine in self.leaders().map(|id| self.machine(id)).filter(|_| self.rule == Rule::Vote).collect::<Vec<_>>()
-        {
+        let elected =
+            if self.rule == Rule::Vote { self.leaders().map(|id| self.machine(id)).collect() } else { Vec::new() };
+        for machine in elected {
             let is_lost = |entry: &Position| entry.epoch.term <= machine.term() && !machine.log().had(*entry);
             if let Some((key, _)) = self.acknowledged.iter().find(|(_, entry)| is_lost(entry)) {
                 self.violation = Some(format!("{} leads without the acknowledged write {key}", machine.config().id));

@@ -74,7 +74,9 @@ fn steps(cluster: &Cluster, letter: char, most: usize) -> Vec<Step> {
             Cause::Heartbeats => reach.len() > 1,
             Cause::Election(id) | Cause::Write(id) | Cause::Read(id) => reach.contains(&id),
         };
-        steps.extend(hops.iter().filter(|_| has_cause).map(|&hops| Step::Round { cause, reach: reach.clone(), hops }));
+        if has_cause {
+            steps.extend(hops.iter().map(|&hops| Step::Round { cause, reach: reach.clone(), hops }));
+        }
     }
     steps.retain(|step| cluster.allows(step));
     steps

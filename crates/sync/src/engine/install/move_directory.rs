@@ -134,7 +134,10 @@ fn rename<F: FileSystem>(shared: &mut Shared<F>, from: &RelPath, to: &RelPath) -
 fn reindex<F: FileSystem>(shared: &mut Shared<F>, paths: Vec<(RelPath, RelPath)>, after: Duration) {
     for (old, new) in paths {
         let known = shared.index.get(&old).expect("the path is from the index");
-        let bytes = known.stamp.filter(|_| known.content().is_some()).map_or(0, |stamp| stamp.size);
+        let bytes = match known.stamp {
+            Some(stamp) if known.content().is_some() => stamp.size,
+            _ => 0,
+        };
         if known.content().is_none() {
             shared.notices.push_back(Notice::Received { path: old.clone(), bytes: None, after });
         }

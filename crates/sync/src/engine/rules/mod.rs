@@ -264,7 +264,7 @@ impl Rules {
             }
             let is_relevant = !self.is_ignored(&directory, true);
             let pause = unreadable.map(explained).map(Pause::Unreadable).or(first_awaited.map(Pause::Awaited));
-            new.extend(self.set_pause(&directory, pause.filter(|_| is_relevant)));
+            new.extend(self.set_pause(&directory, if is_relevant { pause } else { None }));
             self.replace(disk, &directory, level, by, now);
         }
         self.has_read = true;
@@ -300,10 +300,12 @@ impl Rules {
     fn replace<F: FileSystem>(&mut self, disk: &F, directory: &RelPath, level: Level, by: Editor, now: Time) {
         let mut removed = self.removed.remove(directory).unwrap_or_default();
         let old = self.on_disk.level(directory).into_iter().flat_map(|old| &old.files);
-        removed.extend(old.filter(|_| !mutant!("sync_missing_rules_end_at_once")).map(|file| {
-            let grace = if by == Editor::Peer && !adds_rules(Some(&level), file) { PEER_GRACE } else { GRACE };
-            Removed { file: Arc::clone(file), by, until: Some(now + grace) }
-        }));
+        if !mutant!("sync_missing_rules_end_at_once") {
+            for file in old {
+                let grace = if by == Editor::Peer && !adds_rules(Some(&level), file) { PEER_GRACE } else { GRACE };
+                removed.push(Removed { file: Arc::clone(file), by, until: Some(now + grace) });
+            }
+        }
         // A conflict copy can vanish with the change of its original, so it cannot stand in for that file.
         let covers =
             |new: &RuleFile, old: &RuleFile| (!is_copy(new) || new.path() == old.path()) && old.is_covered_by(new);

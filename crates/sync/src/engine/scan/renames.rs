@@ -38,9 +38,10 @@ pub(in crate::engine) fn old_file<F: FileSystem>(
     if let Some((from, ..)) = detect_rename(shared, path, stamp).filter(|(_, before, _)| before.is_alike(entry)) {
         return Some(from);
     }
-    let content = entry.content().filter(|_| {
-        shared.index.has_transient_inodes() && shared.index.get(path).is_none() && !shared.recovery.is_active()
-    })?;
+    if !shared.index.has_transient_inodes() || shared.index.get(path).is_some() || shared.recovery.is_active() {
+        return None;
+    }
+    let content = entry.content()?;
     let is_source = |from: &&RelPath| {
         shared.index.get(from).and_then(|known| known.stamp).is_some_and(|before| before.mtime == stamp.mtime)
             && !shared.todo.unpublished().contains_key(*from)

@@ -444,8 +444,10 @@ fn next_response_or_push<F: FileSystem>(
             Some(Push::Followed) => return Ok(Some(Message::Followed)),
             Some(Push::Content(content)) => {
                 // The file may have been deleted or forgotten since it was read.
-                let fresh =
-                    shared.todo.take_fresh(content).filter(|_| shared.index.with_content(content).next().is_some());
+                let mut fresh = shared.todo.take_fresh(content);
+                if shared.index.with_content(content).next().is_none() {
+                    fresh = None;
+                }
                 if may_send(shared, secrets, to, content)
                     && let Some(bytes) = fresh.map(Bytes::from).or_else(|| read_small(shared, content))
                 {

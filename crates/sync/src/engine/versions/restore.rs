@@ -148,7 +148,10 @@ impl<F: FileSystem> Engine<F> {
         let origin = self.shared.index.origin(stat.inode).filter(|origin| is_old(&origin.event));
         // Where no close is reported, a write is published while the file is open. The next write then replaces that version.
         let by_earlier_write = || {
-            let path = &self.shared.index.origin(stat.inode).filter(|_| !self.shared.disk.reports_writes())?.path;
+            if self.shared.disk.reports_writes() {
+                return None;
+            }
+            let path = &self.shared.index.origin(stat.inode)?.path;
             history.events_of(path).filter(|event| is_old(&event.id)).last().map(|event| (event.id, path.clone()))
         };
         let (id, path) =

@@ -53,7 +53,8 @@ impl RunState {
     pub(crate) fn files(&self, history: &History, top: &RelPath) -> RunFiles {
         let past = self.end(history).and_then(|end| history.past(end));
         let tree: &Tree = past.as_ref().unwrap_or(history.tree());
-        let logged = tree.at(top).filter(|_| !top.is_root()).map(|node| (top, node)).into_iter().chain(tree.below(top));
+        let at_top = if top.is_root() { None } else { tree.at(top) };
+        let logged = at_top.map(|node| (top, node)).into_iter().chain(tree.below(top));
         let (unreceived, mut stored): (Vec<_>, Vec<_>) = logged
             .map(|(path, node)| (path.clone(), node.entry.clone()))
             .partition(|(path, _)| self.held.contains_key(path));

@@ -141,14 +141,14 @@ fn expand_braces(line: String) -> Vec<String> {
     let mut open = vec![line];
     let mut done = Vec::new();
     while let Some(line) = open.pop() {
-        match first_group(&line).filter(|_| open.len() + done.len() < MAX_EXPANSIONS) {
-            Some(marks) => {
+        match first_group(&line) {
+            Some(marks) if open.len() + done.len() < MAX_EXPANSIONS => {
                 let head = &line[..marks[0]];
                 let tail = &line[marks[marks.len() - 1] + 1..];
                 let choices = marks.windows(2).take(MAX_EXPANSIONS).map(|pair| &line[pair[0] + 1..pair[1]]);
                 open.extend(choices.map(|choice| format!("{head}{choice}{tail}")));
             }
-            None => done.push(line),
+            _ => done.push(line),
         }
     }
     done

@@ -90,12 +90,12 @@ impl World {
         let changes = match action {
             Action::Write { path: at, content } => {
                 let at = path(PATHS[at]);
-                let parents = parents(&at).filter(|_| !is_directory(&at));
+                let parents = if is_directory(&at) { None } else { parents(&at) };
                 parents.map(|parents| [parents, vec![(at, Some(version(content, time)))]].concat())
             }
             Action::MakeDirectory { path: at } => {
                 let at = path(PATHS[at]);
-                let parents = parents(&at).filter(|_| !disk.contains_key(&at));
+                let parents = if disk.contains_key(&at) { None } else { parents(&at) };
                 parents.map(|parents| [parents, vec![(at, Some(DIRECTORY))]].concat())
             }
             Action::Remove { nth: at } => nth(at).map(|(at, _)| {
@@ -109,7 +109,8 @@ impl World {
                 let from = path(PATHS[from]);
                 let to = path(PATHS[to]);
                 let is_possible = disk.contains_key(&from) && !disk.contains_key(&to) && !to.is_below(&from);
-                parents(&to).filter(|_| is_possible).map(|mut changes| {
+                let parents = if is_possible { parents(&to) } else { None };
+                parents.map(|mut changes| {
                     for path in [from.clone()].into_iter().chain(disk.below(&from)) {
                         let rest = &path.as_bytes()[from.as_bytes().len()..];
                         let new = RelPath::new([to.as_bytes(), rest].concat()).unwrap();
@@ -122,7 +123,8 @@ impl World {
             Action::Swap { a, b } => {
                 let a = path(PATHS[a]);
                 let b = path(PATHS[b]);
-                let both = disk.get(&a).zip(disk.get(&b)).filter(|_| a != b && !is_directory(&a) && !is_directory(&b));
+                let is_possible = a != b && !is_directory(&a) && !is_directory(&b);
+                let both = if is_possible { disk.get(&a).zip(disk.get(&b)) } else { None };
                 both.map(|(at_a, at_b)| vec![(a, Some(at_b.entry.clone())), (b, Some(at_a.entry.clone()))])
             }
             Action::Receive { from, limit } => {

@@ -83,8 +83,9 @@ impl Origin {
         lines.retain(|line| !line.starts_with(IgnoreRules::FORCE) && !line.starts_with('!'));
         let disk = home.disk()?;
         let walked = IgnoreRules::walk(&disk, Some(&lines), |path, found| {
-            paths
-                .extend(found.ok().filter(|_| path == top || path.is_below(top)).map(|stat| (path.clone(), stat.kind)));
+            if path == top || path.is_below(top) {
+                paths.extend(found.ok().map(|stat| (path.clone(), stat.kind)));
+            }
         });
         walked.map_err(home.read_error())?;
         for backup in backups_inside(&home.root) {

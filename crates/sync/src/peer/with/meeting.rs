@@ -178,12 +178,8 @@ pub(super) async fn meet(
     let has_rules = |action: &&Action| !action.is_new && !own_rules.levels_of(&action.path).is_empty();
     let changed_rules = actions.iter().find(has_rules).map(|action| action.path.clone());
     let are_strangers = here.tips.keys().all(|author| !there.tips.contains_key(author));
-    let repositories = here
-        .repositories
-        .intersection(&there.repositories)
-        .filter(|_| are_strangers)
-        .filter_map(RelPath::parent)
-        .collect();
+    let on_both_sides = here.repositories.intersection(&there.repositories).filter_map(RelPath::parent);
+    let repositories = if are_strangers { on_both_sides.collect() } else { Vec::new() };
     let is_mutual = [own_role, other_role] == [Role::Peer; 2];
     Ok(Meeting { actions, is_mutual, repositories, changed_rules })
 }

@@ -122,7 +122,7 @@ fn last_run(home: &Home, history: &History, present: &Present, path: &RelPath) -
     }
     run.warn_if_skipped();
     if is_cut {
-        let last = history.events_from(history.count().saturating_sub(1)).next().filter(|_| end.is_some());
+        let last = if end.is_some() { history.events_from(history.count().saturating_sub(1)).next() } else { None };
         let advice =
             last.map(|event| format!(". For the files of the later run, add --at {:.8}", event.id.to_string()));
         let time = format_time(run.time);

@@ -46,7 +46,10 @@ impl Target {
 
     /// Returns an argument that names this directory from any working directory.
     pub(super) fn absolute(&self) -> OsString {
-        resolve(&self.path).ok().filter(|_| self.host.is_none()).map_or_else(|| self.given.clone(), Into::into)
+        match resolve(&self.path) {
+            Ok(path) if self.host.is_none() => path.into(),
+            _ => self.given.clone(),
+        }
     }
 
     /// Returns the destination for ssh and the path there, or `None` for a directory on this machine.

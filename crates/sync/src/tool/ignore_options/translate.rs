@@ -251,7 +251,8 @@ mod tests {
     #[test]
     fn path_on_this_machine_becomes_a_rule_or_is_refused() {
         let home = tempfile::tempdir().unwrap();
-        let (home, dir) = (home.path(), home.path().join("docs"));
+        let dir = home.path().join("docs");
+        let home = home.path();
         std::fs::create_dir(&dir).unwrap();
         std::os::unix::fs::symlink("docs", home.join("link")).unwrap();
         let convert = |rule: &str| anchored(&rule.replace('@', home.to_str().unwrap()), &dir, Some(home));

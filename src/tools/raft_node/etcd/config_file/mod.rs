@@ -163,8 +163,9 @@ impl ConfigFile {
     }
 
     fn add(&mut self, flag: &str, key: String, entry: &Entry) -> Result<(), String> {
-        let Some(effect) = flags::find(flag).filter(|_| flag != FLAG).map(|row| row.effect) else {
-            return self.skip_unknown(&key, entry);
+        let effect = match flags::find(flag) {
+            Some(row) if flag != FLAG => row.effect,
+            _ => return self.skip_unknown(&key, entry),
         };
         let value = match (&entry.value, effect) {
             (Value::Null, _) => return Ok(()),

@@ -60,7 +60,9 @@ impl Days {
             (old, kind) => {
                 let mut bytes = vec![0; [20, 20, 150_000][self.below(3)]];
                 self.rng.fill_bytes(&mut bytes);
-                bytes.splice(..0, old.filter(|_| kind == 2).unwrap_or_default());
+                if kind == 2 {
+                    bytes.splice(..0, old.unwrap_or_default());
+                }
                 fs::write(root.join(&name), &bytes).unwrap();
                 self.plain.insert(name, bytes);
             }

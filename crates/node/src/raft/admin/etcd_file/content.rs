@@ -60,8 +60,8 @@ pub(super) fn buckets(version: u64, leases: &[SavedLease], puts: Vec<impl Put>) 
     let mut buckets: Buckets = schema::BUCKETS.map(|name| (name, Box::new(Pairs::new()) as _)).into();
     let latest = (version > 0).then(|| Revision { main: version + 1, sub: 0, is_deletion: false });
     // etcd's `snapshot status` and `--bump-revision` ignore the marks of a compaction, and take the revision from the last change.
-    let last = latest.filter(|_| puts.last().is_none_or(|put| put.version() < version));
-    let last = last.map(|latest| Revision { is_deletion: true, ..latest });
+    let lacks_latest = puts.last().is_none_or(|put| put.version() < version);
+    let last = if lacks_latest { latest.map(|latest| Revision { is_deletion: true, ..latest }) } else { None };
     buckets.insert(schema::KEY, Box::new(Changes { puts, last }));
 
     let marks = latest.into_iter().flat_map(|latest| schema::COMPACTIONS.map(|mark| (mark.to_vec(), latest.encode())));

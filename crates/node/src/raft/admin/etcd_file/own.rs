@@ -69,7 +69,10 @@ pub(super) fn is_own(database: &Database<'_>, buckets: &[Pair]) -> bool {
 /// Returns true for a backup of netbelt in etcd's format, and false for a snapshot of etcd. Returns `None` if `file` has another format, or
 /// if its buckets cannot be listed.
 pub fn is_from_netbelt(file: &File) -> Option<bool> {
-    let size = file.metadata().ok().filter(|_| is_database(file))?.len();
+    if !is_database(file) {
+        return None;
+    }
+    let size = file.metadata().ok()?.len();
     let mut database = Database::open(file, size).ok()?;
     let buckets = database.buckets().ok()?;
     Some(is_own(&database, &buckets))

@@ -32,7 +32,7 @@ fn read(home: &Home, id: ListId) -> io::Result<Vec<u8>> {
 fn needing_lists(home: &Home, all: &[Run], until: WallTime) -> Result<Vec<Run>, Error> {
     let disk = home.disk()?;
     let has_expired = |run: &Run| run.current_at().is_some_and(|at| at <= until) && kept::may_have_expired(&disk, run);
-    let first = all.iter().rposition(has_expired).filter(|_| expired_until(&disk).is_some()).unwrap_or(0);
+    let first = if expired_until(&disk).is_some() { all.iter().rposition(has_expired).unwrap_or(0) } else { 0 };
     // The limits spare the last success.
     let first = all[..first].iter().rposition(|run| run.is_complete).unwrap_or(0);
     Ok(all[first..].to_vec())
@@ -118,7 +118,7 @@ pub(in crate::peer) fn select(
             }
             // The run has stored this version, and then got the event of the next one.
             None => {
-                let next = state.as_ref().and_then(|_| lists[&latest].get(path)).filter(|_| !entry.is_directory());
+                let next = if state.is_some() && !entry.is_directory() { lists[&latest].get(path) } else { None };
                 builder.push(path, next.map(Attributes::without_privileges).as_ref());
             }
         }

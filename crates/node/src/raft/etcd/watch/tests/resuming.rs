@@ -112,7 +112,7 @@ fn scan(history: &[Seen], request: &WatchCreateRequest) -> Vec<Seen> {
         *at >= request.start_revision && span.contains(key) && !request.filters.contains(&filter)
     };
     let events = history.iter().filter(is_wanted).cloned();
-    events.map(|(at, key, value, previous)| (at, key, value, previous.filter(|_| request.prev_kv))).collect()
+    events.map(|(at, key, value, previous)| (at, key, value, if request.prev_kv { previous } else { None })).collect()
 }
 
 fn long_action() -> impl Strategy<Value = Action> {
