@@ -12,6 +12,7 @@ use super::first_meeting::{FirstMeeting, warn_always};
 use super::remedies::of_sync;
 use super::{setup, with};
 use crate::peer::compare::{Action, Where};
+use crate::peer::engine_thread::Config;
 use crate::peer::paths::path_event;
 use crate::peer::preview::preview;
 use crate::peer::status::Amount;
@@ -24,9 +25,8 @@ pub(super) async fn dry_run(run: &Run, output: &Output) -> Result<(), Failure> {
         run.lines(dir).map(drop)?;
     }
     if let Some(target) = &run.with {
-        let mut partner =
-            with::partner_of(run, target, &setup::config(run.history.into()), true, &Default::default(), output)
-                .await?;
+        let config = Config { yes_delete: run.yes_delete, ..setup::config(run.history.into()) };
+        let mut partner = with::partner_of(run, target, &config, true, &Default::default(), output).await?;
         match partner.preview().await {
             Ok((meeting, is_first)) => {
                 print(&meeting.actions, None, output)?;

@@ -45,6 +45,8 @@ fn other_disk_with_some_equal_names_needs_a_confirmation() {
             site.run(&format!("{BACKUP} {option}")).expect(1).expect_stderr(&["may be unmounted", "--yes-delete 2"]);
             assert_eq!(site.shell("cat b/data/log; ls b/data/photos"), "old a b");
         }
+        let planned = site.run(&format!("{BACKUP} --yes-delete 2 --dry-run")).expect(0).stdout;
+        assert!(planned.contains("data/photos/a"), "{planned}");
         site.back_up("--yes-delete 2");
         assert_eq!(site.shell("ls b/data/photos"), "x y z");
         site.shell("rm docs/data/photos/*");
@@ -65,8 +67,38 @@ fn files_may_move_to_another_disk() {
 }
 
 #[test]
+fn nested_disk_does_not_vouch_for_a_missing_one() {
+    let site = Site::new();
+    let Some(_disks) = Mount::ext4(&site.path("disks")) else { return };
+    let outer = mount_disk(&site, "first", "mkdir -p all/media ../inner; touch log; cd ../inner; touch a b c");
+    let mount_inner = || Mount::bind(&site.path("disks/inner"), &site.path("docs/data/all/media")).unwrap();
+    let inner = mount_inner();
+    site.back_up("");
+    drop(inner);
+    drop(outer);
+    site.shell("mkdir -p docs/data/all/media");
+    let _inner = mount_inner();
+    site.run(BACKUP).expect(1).expect_stderr(&["may be unmounted"]);
+    assert_eq!(site.shell("ls b/data"), "all log");
+}
+
+#[test]
+fn empty_disk_may_be_unmounted() {
+    let site = Site::new();
+    site.shell("mkdir -p docs; touch docs/kept");
+    let Some(_disks) = Mount::ext4(&site.path("disks")) else { return };
+    let disk = mount_disk(&site, "first", "mkdir lost+found");
+    site.back_up("");
+    drop(disk);
+    site.back_up("");
+    assert_eq!(site.shell("ls b/data"), "");
+}
+
+#[test]
 fn tmpfs_may_start_anew() {
     let site = Site::new();
+    site.shell("mkdir -p docs/tmp");
+    site.back_up("");
     for name in ["monday", "tuesday"] {
         let Some(_tmpfs) = Mount::tmpfs(&site.path("docs/tmp"), "1M") else { return };
         site.shell(&format!("touch docs/kept docs/tmp/{name}"));

@@ -8,7 +8,7 @@ use std::io;
 
 use super::blocks::{self, Block, Blocks};
 use super::item::{self, Fingerprint, short_hash};
-use super::view::{Node, Place, View};
+use super::view::{Node, Place, Successor, View};
 use crate::backup::catalog::Entry;
 use crate::backup::catalog::encoding::{Input, invalid, put_bytes, put_number};
 use crate::folder::BackupDisk;
@@ -176,8 +176,10 @@ fn encode_place(place: Place, out: &mut Vec<u8>) {
     match place {
         Place::Ordinary => out.push(0),
         Place::Unknown => out.push(1),
+        Place::Replaced(Successor::Ordinary) => out.extend([2, 0]),
+        Place::Replaced(Successor::Mounted) => out.extend([2, 1]),
+        Place::Replaced(Successor::InMemory) => out.extend([2, 2]),
         Place::InMemory => out.push(4),
-        Place::Replaced(is_mount_point) => out.extend([2, is_mount_point.into()]),
         Place::Mounted(identity) => {
             out.push(3);
             out.extend_from_slice(&identity.to_le_bytes());
@@ -189,7 +191,12 @@ fn decode_place(input: &mut Input<'_>) -> io::Result<Place> {
     Ok(match input.byte()? {
         0 => Place::Ordinary,
         1 => Place::Unknown,
-        2 => Place::Replaced(input.byte()? == 1),
+        2 => Place::Replaced(match input.byte()? {
+            0 => Successor::Ordinary,
+            1 => Successor::Mounted,
+            2 => Successor::InMemory,
+            _ => return Err(invalid("place")),
+        }),
         3 => Place::Mounted(u64::from_le_bytes(input.array()?)),
         4 => Place::InMemory,
         _ => return Err(invalid("place")),

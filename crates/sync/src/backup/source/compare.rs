@@ -7,7 +7,7 @@ use super::admission::Admission;
 use super::blocks::{Block, Blocks};
 use super::disks::ReplacedDisks;
 use super::item::Item;
-use super::view::{Node, Place, View};
+use super::view::{Node, Own, Place, View};
 use crate::backup::catalog::encoding::invalid;
 use crate::backup::catalog::{Body, Entry, empty_listing, pair_up};
 use crate::backup::destination::{Destination, Move};
@@ -124,21 +124,6 @@ pub(super) fn join(directory: &RelPath, name: &[u8]) -> io::Result<RelPath> {
     directory.join(name).map_err(|_| invalid("path"))
 }
 
-/// One name of a directory of the source.
-pub(super) enum Own<'a> {
-    Item(Item),
-    Directory(&'a RelPath, &'a Node),
-}
-
-impl Own<'_> {
-    fn name(&self) -> &[u8] {
-        match self {
-            Self::Item(item) => &item.name,
-            Self::Directory(path, _) => path.name(),
-        }
-    }
-}
-
 /// Pairs the names of a directory with the entries that the backup has in it.
 pub(super) fn pairs<'a>(
     view: &'a View,
@@ -171,6 +156,7 @@ pub(super) fn compare<D: BackupDisk>(
     let (mut plan, disks) = Comparison::run(sides, view, finds_moves)?;
     let unmounted = disks.unmounted(confirmed);
     if !unmounted.is_empty() {
+        drop(plan);
         for (path, why) in unmounted {
             view.node_mut(&path).trouble = Some(why);
         }
@@ -180,8 +166,8 @@ pub(super) fn compare<D: BackupDisk>(
     list_leaves(&mut plan, sides.destination)?;
 
     for node in view.nodes.values_mut().filter(|node| node.trouble.is_none()) {
-        if let Place::Replaced(is_mount_point) = node.place {
-            node.place = if is_mount_point { Place::Mounted(node.identity) } else { Place::Ordinary };
+        if let Place::Replaced(successor) = node.place {
+            node.place = successor.place(node.identity);
         }
     }
     Ok(plan)
@@ -193,24 +179,20 @@ struct Comparison<'a, D: BackupDisk> {
     plan: Plan,
     /// The directories that the backup lacks, in those that it has. They are compared last, because they may have been renamed.
     fresh: Vec<RelPath>,
-    disks: ReplacedDisks,
+    disks: ReplacedDisks<'a>,
 }
 
 impl<'a, D: BackupDisk> Comparison<'a, D> {
-    fn run(sides: &'a Sides<'a, D>, view: &'a View, finds_moves: bool) -> io::Result<(Plan, ReplacedDisks)> {
-        let mut this = Self { sides, view, plan: Plan::default(), fresh: Vec::new(), disks: ReplacedDisks::default() };
+    fn run(sides: &'a Sides<'a, D>, view: &'a View, finds_moves: bool) -> io::Result<(Plan, ReplacedDisks<'a>)> {
+        let mut this = Self { sides, view, plan: Plan::default(), fresh: Vec::new(), disks: ReplacedDisks::new(view) };
         let mut first = Vec::new();
         this.directory(&RelPath::root(), Some(sides.top), &mut first);
         descend(sides.destination, first, |path, old, next| this.entries(&path, old, next))?;
-        // This precedes the search for moves, because a disk that is mounted elsewhere is still missing here.
-        for Gone { path, entry, .. } in &this.plan.gone {
-            this.disks.note_gone(path, entry, || sides.admission.ignores(path, entry.listing().is_some()));
-        }
         this.fresh_directories(finds_moves)?;
         Ok((this.plan, this.disks))
     }
 
-    /// Compares the directory's own entry, and adds it to `next` unless the listings are equal.
+    /// Compares the directory's own entry, and adds it to `next` if the listings differ or its files must be counted.
     fn directory(&mut self, path: &RelPath, old: Option<&Entry>, next: &mut Vec<(RelPath, ListingId)>) {
         let node = &self.view.nodes[path];
         if node.trouble.is_some() {
@@ -223,7 +205,7 @@ impl<'a, D: BackupDisk> Comparison<'a, D> {
         if is_material || old.mtime != node.entry.mtime {
             self.plan.directories.push((path.clone(), is_material));
         }
-        if View::listing(node) != Some(listing) {
+        if View::listing(node) != Some(listing) || self.disks.of(path).is_some() {
             next.push((path.clone(), listing));
         }
     }
@@ -231,10 +213,14 @@ impl<'a, D: BackupDisk> Comparison<'a, D> {
     fn entries(&mut self, path: &RelPath, old: Vec<Entry>, next: &mut Vec<(RelPath, ListingId)>) -> io::Result<()> {
         let view = self.view;
         let node = &view.nodes[path];
-        let Sides { disk, blocks, .. } = self.sides;
+        let Sides { disk, blocks, admission, .. } = self.sides;
         let items = blocks.items(disk, &node.items)?;
-        if let Place::Replaced(is_mount_point) = node.place {
-            self.disks.add(path, is_mount_point, &old);
+        if let Some(counts) = self.disks.of(path) {
+            for (own, old) in pairs(view, node, items.clone(), old.clone()) {
+                let Some(old) = old else { continue };
+                let path = join(path, &old.name)?;
+                counts.add(own.as_ref(), &old, || admission.ignores(&path, old.listing().is_some()));
+            }
         }
         let mut has_work = false;
         let mut replaced = Vec::new();
@@ -272,9 +258,7 @@ impl<'a, D: BackupDisk> Comparison<'a, D> {
         self.plan.files += 1;
         self.plan.bytes = self.plan.bytes.saturating_add(stamp.size);
         if let Some(old) = old.as_ref().filter(|old| old.size() != Some(stamp.size) || old.mtime != stamp.mtime) {
-            let path = join(directory, &item.name)?;
-            self.plan.donors.add(&path, old);
-            self.disks.note_changed(&path);
+            self.plan.donors.add(&join(directory, &item.name)?, old);
         }
         if stamp.links > 1 {
             // If the backup has the content under one of the names, all others must share that copy.

@@ -1,65 +1,85 @@
 //! Judges whether a directory that is on another disk than before still has its files. This has no I/O.
 //!
-//! A new disk alone proves nothing, because the user may have copied the files to it. Nor do equal names, because programs
-//! create their files again in a bare mount point. So only files with their earlier size and time count as evidence.
+//! A new disk alone proves nothing, because the user may have copied the files to it. Nor do equal names, because
+//! programs create their files again in a bare mount point. So only files with their earlier size and time are evidence.
 
 use std::collections::BTreeMap;
 
+use super::view::{Own, Place, Successor, View};
 use crate::backup::catalog::Entry;
 use crate::merge::RelPath;
 
-/// How the files that the backup has below one directory have fared.
+/// `mkfs` creates this directory, so its loss is none of the user's.
+const LOST_AND_FOUND: &[u8] = b"lost+found";
+
+/// How the files that the backup has from one disk have fared.
 #[derive(Default)]
-struct Counts {
-    is_mount_point: bool,
+pub(super) struct Counts {
     unchanged: u64,
+    /// Includes those that cannot be read.
     changed: u64,
     missing: u64,
 }
 
 impl Counts {
+    /// Counts the backup's entry `old`, under whose name the source has `own`.
+    pub(super) fn add(&mut self, own: Option<&Own<'_>>, old: &Entry, is_ignored: impl FnOnce() -> bool) {
+        match own {
+            None if is_ignored() => {}
+            None if *old.name == *LOST_AND_FOUND => self.missing += old.files(),
+            None => self.missing += old.files().max(1),
+            Some(Own::Item(item)) if old.size() == Some(item.stamp.size) && old.mtime == item.stamp.mtime => {
+                self.unchanged += 1;
+            }
+            Some(Own::Item(_)) if old.listing().is_some() => self.missing += old.files(),
+            Some(Own::Item(_)) => self.changed += old.files(),
+            Some(Own::Directory(_, node)) => {
+                // The comparison enters any other directory, or it is a disk of its own.
+                if old.listing().is_none() || (node.trouble.is_some() && node.place == Place::Ordinary) {
+                    self.changed += old.files();
+                }
+            }
+        }
+    }
+
     const fn looks_unmounted(&self) -> bool {
         self.missing > 0 && self.missing + self.changed >= self.unchanged
     }
 }
 
-/// The directories that are [`Place::Replaced`](super::view::Place::Replaced), and differ from the backup.
-#[derive(Default)]
-pub(super) struct ReplacedDisks(BTreeMap<RelPath, Counts>);
+/// The directories that are [`Place::Replaced`].
+pub(super) struct ReplacedDisks<'a> {
+    view: &'a View,
+    disks: BTreeMap<&'a RelPath, Counts>,
+}
 
-impl ReplacedDisks {
-    /// Adds a directory in which the backup has the entries `old`.
-    pub(super) fn add(&mut self, directory: &RelPath, is_mount_point: bool, old: &[Entry]) {
-        let unchanged = old.iter().map(Entry::files).sum();
-        self.0.insert(directory.clone(), Counts { is_mount_point, unchanged, ..Counts::default() });
+impl<'a> ReplacedDisks<'a> {
+    pub(super) fn new(view: &'a View) -> Self {
+        let replaced = view.nodes.iter().filter(|(_, node)| matches!(node.place, Place::Replaced(_)));
+        Self { view, disks: replaced.map(|(path, _)| (path, Counts::default())).collect() }
     }
 
-    /// Counts a file of the backup that has another size or time in the source.
-    pub(super) fn note_changed(&mut self, path: &RelPath) {
-        for counts in self.above(path) {
-            counts.unchanged = counts.unchanged.saturating_sub(1);
-            counts.changed += 1;
+    /// Returns the counts of the disk that has `directory`, if that is a replaced one. A nested disk does not vouch for
+    /// the outer one.
+    pub(super) fn of(&mut self, directory: &RelPath) -> Option<&mut Counts> {
+        if self.disks.is_empty() {
+            return None;
         }
-    }
-
-    /// Counts an entry of the backup that the source lacks. If a rule explains that, the entry is no evidence either way.
-    pub(super) fn note_gone(&mut self, path: &RelPath, entry: &Entry, is_ignored: impl Fn() -> bool) {
-        for counts in self.above(path) {
-            counts.unchanged = counts.unchanged.saturating_sub(entry.files());
-            if !is_ignored() {
-                counts.missing += entry.files().max(1);
-            }
-        }
+        let mut upwards = std::iter::successors(Some(directory.clone()), RelPath::parent);
+        let top = upwards.find(|path| self.view.nodes[path].place != Place::Ordinary)?;
+        self.disks.get_mut(&top)
     }
 
     /// Returns the directories whose files the backup must keep, each with the message for the user. `confirmed` is the
     /// value of `--yes-delete`. It applies only to mount points, which the user cannot remove.
     pub(super) fn unmounted(mut self, confirmed: usize) -> Vec<(RelPath, String)> {
-        self.0.retain(|_, counts| counts.looks_unmounted());
-        let to_confirm: u64 = self.0.values().filter(|counts| counts.is_mount_point).map(|counts| counts.missing).sum();
+        self.disks.retain(|_, counts| counts.looks_unmounted());
+        let is_mount_point = |path: &RelPath| self.view.nodes[path].place != Place::Replaced(Successor::Ordinary);
+        let at_mount_points = self.disks.iter().filter(|(path, _)| is_mount_point(path));
+        let to_confirm: u64 = at_mount_points.map(|(_, counts)| counts.missing).sum();
         let mut unmounted = Vec::new();
-        for (path, counts) in self.0 {
-            let remedy = if !counts.is_mount_point {
+        for path in self.disks.into_keys() {
+            let remedy = if !is_mount_point(path) {
                 "remove the directory".to_owned()
             } else if to_confirm > confirmed as u64 {
                 format!("add --yes-delete {to_confirm}")
@@ -67,12 +87,8 @@ impl ReplacedDisks {
                 continue;
             };
             let fact = "its files are missing, and its disk may be unmounted, so the backup keeps them";
-            unmounted.push((path, format!("{fact}. To delete them there, {remedy}")));
+            unmounted.push((path.clone(), format!("{fact}. To delete them there, {remedy}")));
         }
         unmounted
-    }
-
-    fn above(&mut self, path: &RelPath) -> impl Iterator<Item = &mut Counts> {
-        self.0.iter_mut().filter(|(directory, _)| path.is_below(directory)).map(|(_, counts)| counts)
     }
 }

@@ -4,10 +4,10 @@ use std::io;
 
 use super::admission::Admission;
 use super::blocks::Blocks;
-use super::compare::{Own, descend, join, pairs};
+use super::compare::{descend, join, pairs};
 use super::item::Item;
 use super::upload;
-use super::view::View;
+use super::view::{Own, View};
 use crate::backup::catalog::{Body, Entry, empty_listing};
 use crate::backup::destination::Destination;
 use crate::folder::{BackupDisk, Manifest};

@@ -43,8 +43,41 @@ pub(crate) enum Place {
     InMemory,
     /// It has never been readable.
     Unknown,
-    /// It has replaced one of the others, and has not shown its files yet. True for a mount point.
-    Replaced(bool),
+    /// It has replaced one of the others, and has not shown its files yet.
+    Replaced(Successor),
+}
+
+/// The [`Place`] that a replaced directory gets once it is accepted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Successor {
+    Ordinary,
+    Mounted,
+    InMemory,
+}
+
+impl Successor {
+    pub(super) const fn place(self, identity: u64) -> Place {
+        match self {
+            Self::Ordinary => Place::Ordinary,
+            Self::Mounted => Place::Mounted(identity),
+            Self::InMemory => Place::InMemory,
+        }
+    }
+}
+
+/// One name of a directory of the source.
+pub(super) enum Own<'a> {
+    Item(Item),
+    Directory(&'a RelPath, &'a Node),
+}
+
+impl Own<'_> {
+    pub(super) fn name(&self) -> &[u8] {
+        match self {
+            Self::Item(item) => &item.name,
+            Self::Directory(path, _) => path.name(),
+        }
+    }
 }
 
 #[derive(Default)]

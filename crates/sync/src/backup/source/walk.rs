@@ -14,7 +14,7 @@ use rustix::fs::FileType;
 use super::admission::{Admission, OwnRules};
 use super::blocks::{Block, Blocks};
 use super::item::{self, Item, Stamp, is_settled};
-use super::view::{Node, Place, View};
+use super::view::{Node, Place, Successor, View};
 use crate::backup::catalog::{Entry, Root, empty_listing, pair_up};
 use crate::backup::tasks;
 use crate::folder::attributes::Attributes;
@@ -358,17 +358,17 @@ fn combine(above: u64, own: &OwnRules) -> u64 {
 }
 
 fn place(disk: &impl BackupDisk, task: &Task, status: &Status, before: Option<Place>) -> Place {
-    let is_mount_point = is_mount_point(task, status);
-    let mounted = Place::Mounted(identity(status));
-    let now = if !is_mount_point {
-        Place::Ordinary
+    let successor = if !is_mount_point(task, status) {
+        Successor::Ordinary
     } else if is_on(disk, &task.path, TMPFS) {
-        Place::InMemory
+        Successor::InMemory
     } else {
-        mounted
+        Successor::Mounted
     };
-    let is_same = before.is_none_or(|before| before == now || (is_mount_point && before == mounted));
-    if is_same { now } else { Place::Replaced(is_mount_point) }
+    let now = successor.place(identity(status));
+    // The index of format 1 does not tell a tmpfs from a disk.
+    let is_same_tmpfs = now == Place::InMemory && before == Some(Place::Mounted(identity(status)));
+    if is_same_tmpfs || before.is_none_or(|before| before == now) { now } else { Place::Replaced(successor) }
 }
 
 /// Returns true if `path` is on a file system with this magic number.

@@ -120,9 +120,14 @@ impl Subject {
     }
 
     /// Returns what a run would do, and true if that would be a first meeting.
-    pub(super) fn preview(&self, disk: &Disk, destination: &dyn Destination) -> io::Result<(Meeting, bool)> {
+    pub(super) fn preview(
+        &self,
+        disk: &Disk,
+        destination: &dyn Destination,
+        yes_delete: Option<usize>,
+    ) -> io::Result<(Meeting, bool)> {
         let seed = seed_of_cache(disk);
-        let options = Options { is_dry: true, seed: seed.as_ref(), ..self.options() };
+        let options = Options { is_dry: true, seed: seed.as_ref(), yes_delete, ..self.options() };
         let (meeting, coverage) = self.compare(&mut Source::open(disk, destination, &options)?, true)?;
         Ok((meeting, matches!(judge(&self.facts, Some(&coverage)), Verdict::Accept { is_first_meeting: true, .. })))
     }
