@@ -20,7 +20,7 @@ fn missing_disk_is_noticed_although_some_of_its_names_exist() {
     let disk = mount_disk(&site, "first", FIRST_DISK);
     site.back_up("");
     drop(disk);
-    for stub in ["mkdir photos; echo newer >log", "touch photos/a photos/c photos/d"] {
+    for stub in ["mkdir photos; echo newer >log", "touch photos/a photos/c photos/d", "touch photos/b"] {
         site.shell(&format!("cd docs/data; {stub}"));
         site.run(&format!("{BACKUP} --yes-delete 9"))
             .expect(1)
@@ -41,13 +41,14 @@ fn other_disk_with_some_equal_names_needs_a_confirmation() {
         site.back_up("");
         drop(first);
         let _second = mount_disk(&site, "second", "mkdir lost+found photos; touch log photos/x photos/y photos/z");
-        for option in ["", "--yes-delete 1"] {
-            site.run(&format!("{BACKUP} {option}")).expect(1).expect_stderr(&["may be unmounted", "--yes-delete 2"]);
+        for option in ["", "--yes-delete 2"] {
+            site.run(&format!("{BACKUP} {option}")).expect(1).expect_stderr(&["may be unmounted", "--yes-delete 3"]);
             assert_eq!(site.shell("cat b/data/log; ls b/data/photos"), "old a b");
         }
-        let planned = site.run(&format!("{BACKUP} --yes-delete 2 --dry-run")).expect(0).stdout;
+        site.run(&format!("{BACKUP} --dry-run")).expect(0).expect_stderr(&["may be unmounted", "--yes-delete 3"]);
+        let planned = site.run(&format!("{BACKUP} --yes-delete 3 --dry-run")).expect(0).stdout;
         assert!(planned.contains("data/photos/a"), "{planned}");
-        site.back_up("--yes-delete 2");
+        site.back_up("--yes-delete 3");
         assert_eq!(site.shell("ls b/data/photos"), "x y z");
         site.shell("rm docs/data/photos/*");
         site.back_up("");
@@ -61,7 +62,10 @@ fn files_may_move_to_another_disk() {
     let first = mount_disk(&site, "first", FIRST_DISK);
     site.back_up("");
     drop(first);
-    let _second = mount_disk(&site, "second", "cp -a ../first/* .; rm log");
+    let second = mount_disk(&site, "second", "cp -r ../first/* .; echo more >>log");
+    site.back_up("");
+    drop(second);
+    let _third = mount_disk(&site, "third", "cp -a ../second/* .; rm log");
     site.back_up("");
     assert_eq!(site.shell("ls b/data"), "lost+found photos");
 }

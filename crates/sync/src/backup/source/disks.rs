@@ -16,8 +16,10 @@ const LOST_AND_FOUND: &[u8] = b"lost+found";
 #[derive(Default)]
 pub(super) struct Counts {
     unchanged: u64,
-    /// Includes those that cannot be read.
-    changed: u64,
+    /// They have another time, or cannot be read.
+    doubtful: u64,
+    /// They have another size or kind.
+    rewritten: u64,
     missing: u64,
 }
 
@@ -28,22 +30,36 @@ impl Counts {
             None if is_ignored() => {}
             None if *old.name == *LOST_AND_FOUND => self.missing += old.files(),
             None => self.missing += old.files().max(1),
-            Some(Own::Item(item)) if old.size() == Some(item.stamp.size) && old.mtime == item.stamp.mtime => {
-                self.unchanged += 1;
+            Some(Own::Item(item)) if old.size() == Some(item.stamp.size) => {
+                if old.mtime == item.stamp.mtime {
+                    self.unchanged += 1;
+                } else {
+                    self.doubtful += 1;
+                }
             }
             Some(Own::Item(_)) if old.listing().is_some() => self.missing += old.files(),
-            Some(Own::Item(_)) => self.changed += old.files(),
+            Some(Own::Item(_)) => self.rewritten += old.files(),
+            Some(Own::Directory(..)) if old.listing().is_none() => self.rewritten += old.files(),
             Some(Own::Directory(_, node)) => {
                 // The comparison enters any other directory, or it is a disk of its own.
-                if old.listing().is_none() || (node.trouble.is_some() && node.place == Place::Ordinary) {
-                    self.changed += old.files();
+                if node.trouble.is_some() && node.place == Place::Ordinary {
+                    self.doubtful += old.files();
                 }
             }
         }
     }
 
+    const fn lost(&self) -> u64 {
+        self.missing + self.rewritten
+    }
+
     const fn looks_unmounted(&self) -> bool {
-        self.missing > 0 && self.missing + self.changed >= self.unchanged
+        // `cp -r` changes all times, so they count only if files are missing.
+        if self.missing > 0 {
+            self.lost() + self.doubtful >= self.unchanged
+        } else {
+            self.rewritten > 0 && self.rewritten >= self.unchanged + self.doubtful
+        }
     }
 }
 
@@ -76,7 +92,7 @@ impl<'a> ReplacedDisks<'a> {
         self.disks.retain(|_, counts| counts.looks_unmounted());
         let is_mount_point = |path: &RelPath| self.view.nodes[path].place != Place::Replaced(Successor::Ordinary);
         let at_mount_points = self.disks.iter().filter(|(path, _)| is_mount_point(path));
-        let to_confirm: u64 = at_mount_points.map(|(_, counts)| counts.missing).sum();
+        let to_confirm: u64 = at_mount_points.map(|(_, counts)| counts.lost()).sum();
         let mut unmounted = Vec::new();
         for path in self.disks.into_keys() {
             let remedy = if !is_mount_point(path) {

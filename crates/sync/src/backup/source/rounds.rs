@@ -316,7 +316,8 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         }
     }
 
-    fn troubles(&self) -> impl Iterator<Item = (RelPath, String)> {
+    /// Returns the paths whose files the backup keeps as they are, each with the reason.
+    pub(crate) fn troubles(&self) -> impl Iterator<Item = (RelPath, String)> {
         let of_nodes =
             self.cache.view.nodes.iter().filter_map(|(path, node)| Some((path.clone(), node.trouble.clone()?)));
         of_nodes.chain(self.scan.findings.invalid.iter().cloned())

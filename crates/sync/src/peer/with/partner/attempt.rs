@@ -128,7 +128,11 @@ impl Subject {
     ) -> io::Result<(Meeting, bool)> {
         let seed = seed_of_cache(disk);
         let options = Options { is_dry: true, seed: seed.as_ref(), yes_delete, ..self.options() };
-        let (meeting, coverage) = self.compare(&mut Source::open(disk, destination, &options)?, true)?;
+        let mut source = Source::open(disk, destination, &options)?;
+        let (meeting, coverage) = self.compare(&mut source, true)?;
+        for (path, why) in source.troubles() {
+            tracing::warn!("{path}: {why}");
+        }
         Ok((meeting, matches!(judge(&self.facts, Some(&coverage)), Verdict::Accept { is_first_meeting: true, .. })))
     }
 
