@@ -206,7 +206,8 @@ impl<F: FileSystem> Scanner<F> {
             shared.recheck(directory.clone());
         }
         // No editor saves a file by renaming its directory, so such a rename needs no second look.
-        let old = if shared.recovery.is_active() { None } else { old_directory(shared, directory) };
+        let renamed_from = old_directory(shared, directory);
+        let old = if shared.recovery.is_active() { None } else { renamed_from };
         let is_second = old.is_some();
         if let Some(old) = old.clone() {
             shared.todo.set_check(old, Check { is_second, ..check });
