@@ -113,7 +113,10 @@ build() {
         fail "cargo is missing. Install a Rust toolchain (https://rustup.rs), or set NETBELT_BIN to a directory with binaries"
     # One command for several tools would give each the features of the others.
     for tool in $alone; do
-        run_cargo --profile "$(profile_of "$tool")" --package netbelt-standalone --features "$tool" --example "$tool"
+        set -- --profile "$(profile_of "$tool")" --package netbelt-standalone --features "$tool" --example "$tool"
+        # As one unit, this crate would keep a single processor busy for most of the build, with nothing beside it.
+        [ "$tool $profile" != 'sync-peer release' ] || set -- "$@" --config profile.release.package.netbelt-sync.codegen-units=4
+        run_cargo "$@"
     done
     [ -z "$alone" ] || return 0
     echo "The first build takes $build_minutes minutes on two cores."
