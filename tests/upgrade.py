@@ -268,7 +268,9 @@ def mix_dht():
         spawn("first", node, "dht-node", f"--listen={nodes[0]}")
         spawn("second", client, "dht-node", f"--listen={nodes[1]}", f"--bootstrap={nodes[0]}")
         value = f"from {client}" * 100
-        until(lambda: subprocess.run([f"{client}/dht-put", "-q", f"--bootstrap={nodes[0]}", "name", value], capture_output=True, check=False).returncode == 0)
+        # The second copy shows that the second node has joined.
+        put = [f"{client}/dht-put", "-q", "--min-copies=2", f"--bootstrap={nodes[0]}", "name", value]
+        until(lambda: subprocess.run(put, capture_output=True, check=False).returncode == 0)
         assert output(node, "dht-get", f"--bootstrap={nodes[1]}", "name") == value
     print("each release reads the DHT's values of the other")
 
