@@ -2,6 +2,8 @@
 
 use std::io;
 
+use netbelt_wire::hex;
+
 use super::books::Books;
 use super::changes::Changes;
 use super::cursor::Cursor;
@@ -35,7 +37,8 @@ pub(super) fn install<D: BackupDisk>(disk: &D, books: &mut Books, mut moves: Vec
         }
         written => written?,
     }
-    books.head.next = Some(Next { root, moves: moves.iter().map(|it| [encode(&it.from), encode(&it.to)]).collect() });
+    let encode = |one: &Move| [hex::of(one.from.as_bytes()), hex::of(one.to.as_bytes())];
+    books.head.next = Some(Next { root, moves: moves.iter().map(encode).collect() });
     books.write_head(disk)?;
     moves.retain(|it| rename(disk, it).is_ok());
     conclude(disk, books, &moves)
@@ -110,16 +113,7 @@ fn conclude<D: BackupDisk>(disk: &D, books: &mut Books, done: &[Move]) -> io::Re
     books.write_head(disk)
 }
 
-fn encode(path: &RelPath) -> String {
-    path.as_bytes()
-        .iter()
-        .flat_map(|byte| [byte >> 4, byte & 15])
-        .filter_map(|digit| char::from_digit(digit.into(), 16))
-        .collect()
-}
-
 fn decode(hexadecimal: &str) -> io::Result<RelPath> {
-    let byte = |digits| u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok();
-    let bytes: Option<Vec<u8>> = hexadecimal.as_bytes().chunks(2).map(byte).collect();
+    let bytes = hex::parse(hexadecimal.as_bytes()).ok();
     bytes.and_then(|bytes| RelPath::new(bytes).ok()).ok_or_else(|| invalid("move"))
 }
