@@ -8,6 +8,7 @@ use crate::merge::{DeviceId, Entry, Event, EventId, RelPath, Tree, WallTime};
 /// What a path is.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Item {
+    /// In a backup, its mode also has the setuid, setgid and sticky bits.
     Plain(Entry),
     /// Only a backup has these.
     Special(SpecialFile),
@@ -39,7 +40,13 @@ impl Item {
         match entry.body {
             catalog::Body::Special(kind) => Self::Special(SpecialFile { kind, mode: entry.mode }),
             catalog::Body::File { .. } | catalog::Body::Directory { .. } | catalog::Body::Symlink { .. } => {
-                Self::Plain(entry.synchronised().expect("only a special file has no plain form"))
+                let mut plain = entry.synchronised().expect("only a special file has no plain form");
+                if let (Entry::File { mode, .. } | Entry::Directory { mode }, Some(attributes)) =
+                    (&mut plain, &entry.attributes)
+                {
+                    *mode |= attributes.special;
+                }
+                Self::Plain(plain)
             }
         }
     }

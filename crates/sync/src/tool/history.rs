@@ -133,9 +133,9 @@ pub(super) fn print_items(items: impl Iterator<Item = (RelPath, Item)>, output: 
             Item::Plain(Entry::File { .. } | Entry::Symlink { .. }) => String::new(),
         };
         let target = target.as_deref().map_or_default(|target| format!(" -> {}", escape::harmless(target)));
-        let mode = mode.unwrap_or_else(|| "-".to_owned());
+        let mode = mode.unwrap_or_else(|| "  -".to_owned());
         let time = time.map_or_else(|| "-".to_owned(), format_time);
-        format!("{mode:>3}  {size:>12}  {time:<20}  {path}{mark}{target}")
+        format!("{mode:<4} {size:>12}  {time:<20}  {path}{mark}{target}")
     };
     output.results(items, json, text)
 }

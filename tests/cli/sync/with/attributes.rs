@@ -148,6 +148,20 @@ fn damaged_list_of_an_old_run_is_found_and_named_by_a_restore() {
 }
 
 #[test]
+fn ls_shows_special_bits_but_checkout_sets_none() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/drop; touch docs/tool; chmod 1777 docs/drop; chmod 4755 docs/tool");
+    site.back_up("");
+    for line in ["ls b", "ls --with b"] {
+        let listed = site.run(line).expect(0).stdout;
+        let modes: Vec<_> = listed.lines().filter_map(|line| line.split(' ').next()).collect();
+        assert_eq!(modes, ["1777", "4755"], "{line}");
+    }
+    site.run("checkout b out").expect(0);
+    assert_eq!(site.shell("find out -perm -4000 -o -perm -1000"), "");
+}
+
+#[test]
 fn root_restores_owners_and_only_trusted_privileges() {
     let Some(site) = site_of_other_user() else { return };
     site.shell(

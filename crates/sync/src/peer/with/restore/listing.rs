@@ -97,13 +97,13 @@ impl Listing {
             all.push((path.clone(), Item::Special(changes::SpecialFile { kind, mode })));
         }
         let has_specials = !all.is_empty();
-        // As in a local `ls`, only a run of 0.8.0 shows the permissions that its log has added.
+        // As in a local `ls`, only a run of 0.8.0 shows the mode of its log, with added permissions and without setuid.
         let of_tree = self.list.as_ref().filter(|list| list.time_of(&RelPath::root()).is_some());
         for (path, mut entry) in self.versions {
             if let Entry::File { mode, .. } | Entry::Directory { mode } = &mut entry
                 && let Some(attributes) = of_tree.and_then(|list| list.get(&path))
             {
-                *mode &= !attributes.lacking;
+                *mode = (*mode & !attributes.lacking) | attributes.special;
             }
             if !named.is_below(&path) {
                 all.push((path, Item::Plain(entry)));
