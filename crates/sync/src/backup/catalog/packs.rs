@@ -12,7 +12,7 @@ use super::copies::{self, DIRECTORIES};
 use super::encoding::{Input, invalid};
 use super::entry::Entry;
 use super::page;
-use crate::folder::{FileSystem, is_absent, store};
+use crate::folder::{FileSystem, is_absent, shortage, store};
 use crate::merge::{ListingId, RelPath};
 
 const SUFFIX: &str = ".pack";
@@ -65,7 +65,7 @@ impl Packs {
     /// Reads the indexes. Leaves out a pack whose index is unreadable in both copies, so that only its own pages are missing.
     pub(crate) fn open(disk: &impl FileSystem) -> io::Result<Self> {
         let mut names = names_on(disk)?;
-        let mut packs = Self::with_names(disk, &names);
+        let mut packs = Self::with_names(disk, &names)?;
         for _ in 1..LIST_ATTEMPTS {
             if packs.names.len() == names.len() {
                 break;
@@ -76,22 +76,22 @@ impl Packs {
                 break;
             }
             names = now;
-            packs = Self::with_names(disk, &names);
+            packs = Self::with_names(disk, &names)?;
         }
         Ok(packs)
     }
 
-    fn with_names(disk: &impl FileSystem, names: &BTreeSet<String>) -> Self {
+    fn with_names(disk: &impl FileSystem, names: &BTreeSet<String>) -> io::Result<Self> {
         let mut packs = Self::default();
         for name in names {
             let pack = packs.names.len() as u32;
-            if let Some(rows) = copies::paths(name).iter().find_map(|path| read_index(disk, path, pack).ok()) {
+            if let Some(rows) = from_any_copy(name, |path| read_index(disk, path, pack))? {
                 packs.names.push(name.clone());
                 packs.rows.extend(rows);
             }
         }
         packs.rows.sort_by_key(|row| row.id);
-        packs
+        Ok(packs)
     }
 
     /// Returns the verified bytes of a page, from any copy.
@@ -100,10 +100,8 @@ impl Packs {
             return Ok(bytes.clone());
         }
         for row in self.rows_of(id) {
-            for path in copies::paths(&self.names[row.pack as usize]) {
-                if let Ok(bytes) = read_page(disk, &path, row) {
-                    return Ok(bytes);
-                }
+            if let Some(bytes) = from_any_copy(&self.names[row.pack as usize], |path| read_page(disk, path, row))? {
+                return Ok(bytes);
             }
         }
         // Readers have no lock, so a merge may have moved the page.
@@ -329,6 +327,18 @@ fn names_on(disk: &impl FileSystem) -> io::Result<BTreeSet<String>> {
 
 fn name_for(index: &[u8]) -> String {
     format!("{}{SUFFIX}", &blake3::hash(index).to_hex()[..32])
+}
+
+/// Returns `None` if both copies of the pack are missing or damaged.
+fn from_any_copy<T>(name: &str, read: impl Fn(&RelPath) -> io::Result<T>) -> io::Result<Option<T>> {
+    for path in copies::paths(name) {
+        match read(&path) {
+            Ok(found) => return Ok(Some(found)),
+            Err(error) if shortage(&error).is_some() => return Err(error),
+            Err(_) => {}
+        }
+    }
+    Ok(None)
 }
 
 fn read_index(disk: &impl FileSystem, path: &RelPath, pack: u32) -> io::Result<Vec<Row>> {

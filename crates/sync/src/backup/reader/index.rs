@@ -5,10 +5,11 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 
 use netbelt_os::lock::Mutex;
+use rustix::io::Errno;
 
 use crate::backup::catalog::{Body, Entry, Head, Packs, Trees};
 use crate::folder::store::{CHUNKS, FILES, content_in, directories, item_path};
-use crate::folder::{BackupDisk, Manifest, Store, WHOLE, hash};
+use crate::folder::{BackupDisk, Manifest, Store, WHOLE, hash, shortage};
 use crate::merge::{ChunkId, ContentId, RelPath};
 
 /// A search gives up after this many changes of the head.
@@ -35,6 +36,11 @@ impl Locator {
             if let Some(found) = attempt(&index) {
                 return Ok(Some(found));
             }
+            if let Some(&errno) = index.shortage.get() {
+                // Its tables may have gaps, so the next search builds new ones.
+                *self.index.lock() = Arc::new(Index::new(index.head.clone()));
+                return Err(errno.into());
+            }
             match Head::read(disk) {
                 Ok(Some(head)) if head.serial != index.head.serial => {
                     let mut current = self.index.lock();
@@ -57,19 +63,35 @@ pub(super) struct Index {
     files: OnceLock<Files>,
     stored: OnceLock<Stored>,
     chunks: OnceLock<Chunks>,
+    /// Set if the system lacked the resources to read something for a table.
+    shortage: OnceLock<Errno>,
 }
 
 impl Index {
     const fn new(head: Head) -> Self {
-        Self { head, files: OnceLock::new(), stored: OnceLock::new(), chunks: OnceLock::new() }
+        Self {
+            head,
+            files: OnceLock::new(),
+            stored: OnceLock::new(),
+            chunks: OnceLock::new(),
+            shortage: OnceLock::new(),
+        }
+    }
+
+    /// A table leaves out what cannot be read, so that it hides nothing else.
+    fn readable<T>(&self, result: io::Result<T>) -> Option<T> {
+        if let Some(errno) = result.as_ref().err().and_then(shortage) {
+            self.shortage.get_or_init(|| errno);
+        }
+        result.ok()
     }
 
     fn files(&self, disk: &impl BackupDisk) -> &Files {
-        self.files.get_or_init(|| Files::scan(disk, &self.head))
+        self.files.get_or_init(|| Files::scan(disk, self))
     }
 
     fn stored(&self, disk: &impl BackupDisk) -> &Stored {
-        self.stored.get_or_init(|| Stored::list(disk))
+        self.stored.get_or_init(|| Stored::list(disk, self))
     }
 
     /// Returns the files that may have all of a content, in the order in which a batch moves a file.
@@ -133,12 +155,12 @@ struct Row {
 }
 
 impl Files {
-    /// Leaves out the listings that cannot be read, so that they hide no other file.
-    fn scan(disk: &impl BackupDisk, head: &Head) -> Self {
+    fn scan(disk: &impl BackupDisk, index: &Index) -> Self {
+        let head = &index.head;
         let mut files = Self::default();
         // The head can be newer than the packs of the reader.
-        let packs = Packs::open(disk).unwrap_or_default();
-        let read = |id| Trees { disk, packs: &packs }.listing(id).unwrap_or_default();
+        let packs = index.readable(Packs::open(disk)).unwrap_or_default();
+        let read = |id| index.readable(Trees { disk, packs: &packs }.listing(id)).unwrap_or_default();
         let mut seen = BTreeSet::new();
         for root in [head.root].into_iter().chain(head.next.as_ref().map(|next| next.root)) {
             let top = read(root.0).first().and_then(Entry::listing);
@@ -199,11 +221,11 @@ struct Stored {
 }
 
 impl Stored {
-    fn list(disk: &impl BackupDisk) -> Self {
+    fn list(disk: &impl BackupDisk, index: &Index) -> Self {
         let mut stored = Self::default();
         for kind in [CHUNKS, FILES] {
             for directory in directories(kind) {
-                for name in disk.names(&directory).unwrap_or_default() {
+                for name in index.readable(disk.names(&directory)).unwrap_or_default() {
                     let Some(content) = content_in(&name) else { continue };
                     if name.contains(&b'.') {
                         let path = directory.with_suffix(&[b"/", &name[..]].concat());
@@ -235,10 +257,10 @@ impl Chunks {
     fn read(disk: &impl BackupDisk, index: &Index) -> Self {
         let mut holders = Vec::new();
         for content in index.files(disk).large.union(&index.stored(disk).large) {
-            let manifest = stored_manifest(disk, *content).ok().flatten().or_else(|| {
+            let manifest = index.readable(stored_manifest(disk, *content)).flatten().or_else(|| {
                 // Even a damaged file has most of the chunks.
                 let mut files = index.whole_files(disk, *content, u64::MAX);
-                files.find_map(|path| hash(disk, &path, disk.stat(&path).ok()?.size).ok())
+                files.find_map(|path| index.readable(hash(disk, &path, index.readable(disk.stat(&path))?.size)))
             });
             let content = Arc::new(*content);
             let mut previous = None;

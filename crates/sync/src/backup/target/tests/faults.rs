@@ -4,10 +4,12 @@ use std::io;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
+use rustix::io::Errno;
 
 use super::site::{Site, TIME, directory, file, patch, symlink, upload};
-use crate::backup::catalog::{Entry, Line, Records};
+use crate::backup::catalog::{DIRECTORIES, Entry, Line, Records};
 use crate::backup::destination::{Destination, Lane, Move};
+use crate::backup::reader::Reader;
 use crate::backup::target::{Target, recover};
 use crate::folder::store::{MANIFESTS, item_path};
 use crate::folder::testing::{manifest, random};
@@ -188,4 +190,25 @@ fn recovery_flushes_the_decision_of_a_killed_expiry() {
         }
     }
     assert!(seen > 0);
+}
+
+#[test]
+fn lack_of_descriptors_is_not_taken_for_damage() {
+    let site = Site::simulated(Quirks::default());
+    site.run(|lane, _| upload(lane, "from/file", b"text"));
+    site.run(|_, target| target.move_directories(&[Move { from: path("from"), to: path("to") }]));
+    let reader = Reader::open(site.disk.peer()).unwrap();
+    // Only the listings of the head tell where the file is now.
+    let read = || reader.read(&path("from/file"), manifest(b"text").content(), 4, &mut |_| Ok(()));
+    let fail_catalog = |error| {
+        for name in DIRECTORIES {
+            site.disk.set_error(RelPath::private(name), error);
+        }
+    };
+
+    fail_catalog(Some(Errno::MFILE));
+    assert_eq!(Errno::from_io_error(&reader.trees().top(reader.head.root).unwrap_err()), Some(Errno::MFILE));
+    assert_eq!(Errno::from_io_error(&read().unwrap_err()), Some(Errno::MFILE));
+    fail_catalog(None);
+    assert!(read().unwrap());
 }
