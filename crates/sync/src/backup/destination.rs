@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use super::catalog::{Entry, Report};
+use super::catalog::{Entry, MountPoints, Report};
 use crate::folder::Manifest;
 use crate::merge::{ChunkId, DeviceId, ListingId, RelPath};
 
@@ -52,6 +52,8 @@ pub(crate) struct Survey {
     pub(crate) partial: BTreeSet<RelPath>,
     /// The text of the backup's own `.sync/ignore`, as it applies to a backup.
     pub(crate) rules: Vec<u8>,
+    /// Those of the last run that has ended.
+    pub(crate) mount_points: MountPoints,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

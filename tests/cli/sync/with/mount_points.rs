@@ -24,8 +24,54 @@ fn missing_disk_is_noticed_although_some_of_its_names_exist() {
         site.shell(&format!("cd docs/data; {stub}"));
         site.run(&format!("{BACKUP} --yes-delete 9"))
             .expect(1)
-            .expect_stderr(&["may be unmounted", "remove the directory"]);
+            .expect_stderr(&["may be unmounted", "add --yes-delete 3"]);
         assert_eq!(site.shell("cat b/data/log; ls b/data/photos"), "old a b");
+    }
+}
+
+#[test]
+fn bare_mount_point_is_confirmed_only_by_its_exact_number() {
+    let site = Site::new();
+    let Some(disk) = Mount::tmpfs(&site.path("docs/data"), "1M") else { return };
+    site.shell("echo one >docs/data/log");
+    site.back_up("");
+    drop(disk);
+    site.shell("echo one two >docs/data/log");
+    for option in ["", "--yes-delete 2"] {
+        site.run(&format!("{BACKUP} {option}")).expect(1).expect_stderr(&["may be unmounted", "add --yes-delete 1"]);
+        assert_eq!(site.shell("cat b/data/log"), "one");
+    }
+    site.back_up("--yes-delete 1");
+    assert_eq!(site.shell("cat b/data/log"), "one two");
+    site.shell("rm docs/data/log; touch docs/data/other");
+    site.back_up("");
+    assert_eq!(site.shell("ls b/data"), "other");
+}
+
+#[test]
+fn missing_disk_is_noticed_without_the_cache() {
+    for backup in [BACKUP, "once docs --with host:../b --send-only"] {
+        let site = Site::new();
+        site.shell("mkdir -p docs; cd docs; touch $(seq 30)");
+        let Some(_disks) = Mount::ext4(&site.path("disks")) else { return };
+        let run_without_cache = || {
+            site.shell("rm -rf state");
+            site.run(backup)
+        };
+        let disk = mount_disk(&site, "first", FIRST_DISK);
+        run_without_cache().expect(0);
+        drop(disk);
+        // The second run has only what the first one has stored.
+        for _ in 0..2 {
+            run_without_cache().expect(1).expect_stderr(&["may be unmounted", "add --yes-delete 3"]);
+            assert_eq!(site.shell("cat b/data/log; ls b/data/photos"), "old a b");
+        }
+        let _disk = mount_disk(&site, "first", "true");
+        run_without_cache().expect(0);
+        // It is the same disk, so its files are deleted on purpose.
+        site.shell("rm docs/data/photos/*");
+        run_without_cache().expect(0);
+        assert_eq!(site.shell("ls b/data/photos"), "");
     }
 }
 

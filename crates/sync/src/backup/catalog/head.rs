@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::copies;
 use super::encoding::invalid;
+use super::mount_points::MountPoints;
 use super::records::Report;
 use super::tree::Root;
 use crate::folder::{FileSystem, is_absent};
@@ -24,6 +25,9 @@ pub(crate) struct Head {
     pub(crate) checked: WallTime,
     /// The start of a run that has no record yet.
     pub(crate) running: Option<Report>,
+    /// Those of the source at the end of the last run.
+    #[serde(default, skip_serializing_if = "MountPoints::is_empty")]
+    pub(crate) mount_points: MountPoints,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +38,10 @@ pub(crate) struct Next {
 }
 
 impl Head {
+    pub(crate) fn new(root: Root, checked: WallTime) -> Self {
+        Self { serial: 0, root, next: None, checked, running: None, mount_points: MountPoints::default() }
+    }
+
     /// Returns `None` if both copies are missing.
     pub(crate) fn read(disk: &impl FileSystem) -> io::Result<Option<Self>> {
         let mut newest: Option<Self> = None;

@@ -6,6 +6,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 use super::copies;
+use super::mount_points::MountPoints;
 use super::tree::Root;
 use crate::backup::omissions::{Omissions, Vanished};
 use crate::folder::attributes::Id;
@@ -31,6 +32,9 @@ pub(crate) struct Report {
     pub(crate) omissions: Option<Omissions>,
     /// The names that the owners have on the source's machine.
     pub(crate) names: Vec<(Id, String)>,
+    /// Only the last ones matter, so the backup keeps them in its head, and not in the record.
+    #[serde(default, skip_serializing_if = "MountPoints::is_empty")]
+    pub(crate) mount_points: MountPoints,
 }
 
 impl Report {
@@ -45,6 +49,7 @@ impl Report {
             vanished: Vanished::default(),
             omissions: None,
             names: Vec::new(),
+            mount_points: MountPoints::default(),
         }
     }
 }

@@ -58,7 +58,7 @@ impl Backup {
         let disk = Disk::open(dir.path()).unwrap();
         make_directories(&disk).unwrap();
         Store::make(&disk).unwrap();
-        let head = Head { serial: 0, root: Root::empty(), next: None, checked: WallTime(0), running: None };
+        let head = Head::new(Root::empty(), WallTime(0));
         Self { dir, disk, packs: Packs::default(), records: Records::default(), head, files: BTreeMap::new() }
     }
 

@@ -112,5 +112,5 @@ impl<D: BackupDisk> Reader<D> {
 /// Stands in for a head of which both copies are lost. Each content is verified, so a wrong guess only hides some.
 fn head_of_last_run(records: &Records) -> Option<Head> {
     let (_, last) = records.runs().next_back()?;
-    Some(Head { serial: 0, root: last.root, next: None, checked: WallTime(0), running: None })
+    Some(Head::new(last.root, WallTime(0)))
 }

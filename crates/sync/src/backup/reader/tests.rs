@@ -52,7 +52,7 @@ impl Backup {
         let disk = Disk::open(place.path()).unwrap();
         make_directories(&disk).unwrap();
         Store::make(&disk).unwrap();
-        let head = Head { serial: 0, root: Root::empty(), next: None, checked: WallTime(0), running: None };
+        let head = Head::new(Root::empty(), WallTime(0));
         let mut backup = Self { place, disk, packs: Packs::default(), head };
         backup.run(files);
         backup

@@ -8,9 +8,9 @@ use std::io;
 
 use super::blocks::{self, Block, Blocks};
 use super::item::{self, Fingerprint, short_hash};
-use super::view::{Node, Place, Successor, View};
-use crate::backup::catalog::Entry;
+use super::view::{Node, View};
 use crate::backup::catalog::encoding::{Input, invalid, put_bytes, put_number};
+use crate::backup::catalog::{Entry, Place, Successor};
 use crate::folder::BackupDisk;
 use crate::folder::attributes::Id;
 use crate::merge::RelPath;

@@ -1,12 +1,13 @@
 //! Judges whether a directory that is on another disk than before still has its files. This has no I/O.
 //!
 //! A new disk alone proves nothing, because the user may have copied the files to it. Nor do equal names, because
-//! programs create their files again in a bare mount point. So only files with their earlier size and time are evidence.
+//! programs create their files again in a bare mount point. So a file is evidence only if it has its earlier size,
+//! and also its earlier time if other files are missing.
 
 use std::collections::BTreeMap;
 
-use super::view::{Own, Place, Successor, View};
-use crate::backup::catalog::Entry;
+use super::view::{Own, View};
+use crate::backup::catalog::{Entry, Place, Successor};
 use crate::merge::RelPath;
 
 /// `mkfs` creates this directory, so its loss is none of the user's.
@@ -87,23 +88,26 @@ impl<'a> ReplacedDisks<'a> {
     }
 
     /// Returns the directories whose files the backup must keep, each with the message for the user. `confirmed` is the
-    /// value of `--yes-delete`. It applies only to mount points, which the user cannot remove.
+    /// value of `--yes-delete`.
     pub(super) fn unmounted(mut self, confirmed: usize) -> Vec<(RelPath, String)> {
         self.disks.retain(|_, counts| counts.looks_unmounted());
-        let is_mount_point = |path: &RelPath| self.view.nodes[path].place != Place::Replaced(Successor::Ordinary);
-        let at_mount_points = self.disks.iter().filter(|(path, _)| is_mount_point(path));
-        let to_confirm: u64 = at_mount_points.map(|(_, counts)| counts.lost()).sum();
+        let is_bare = |path: &RelPath| self.view.nodes[path].place == Place::Replaced(Successor::Ordinary);
+        let on_other_disks: u64 = self.disks.iter().filter(|(path, _)| !is_bare(path)).map(|(_, it)| it.lost()).sum();
         let mut unmounted = Vec::new();
-        for path in self.disks.into_keys() {
-            let remedy = if !is_mount_point(path) {
-                "remove the directory".to_owned()
-            } else if to_confirm > confirmed as u64 {
-                format!("add --yes-delete {to_confirm}")
+        for (path, counts) in self.disks {
+            // A nightly job may always have a generous `--yes-delete`, which must not cover a disk that failed to mount.
+            let (to_confirm, is_confirmed) = if is_bare(path) {
+                (counts.lost(), confirmed as u64 == counts.lost())
             } else {
-                continue;
+                (on_other_disks, confirmed as u64 >= on_other_disks)
             };
-            let fact = "its files are missing, and its disk may be unmounted, so the backup keeps them";
-            unmounted.push((path.clone(), format!("{fact}. To delete them there, {remedy}")));
+            if !is_confirmed {
+                let why = format!(
+                    "its files are missing, and its disk may be unmounted, so the backup keeps them. If the directory is as \
+                     it should be, add --yes-delete {to_confirm}"
+                );
+                unmounted.push((path.clone(), why));
+            }
         }
         unmounted
     }

@@ -29,4 +29,3 @@ pub(crate) use progress::Step;
 #[cfg(feature = "sim")]
 pub(crate) use rounds::back_up;
 pub(crate) use rounds::{Options, Outcome, Source};
-pub(crate) use view::Place;

@@ -156,7 +156,11 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         // A remote backup walks its copy meanwhile. It rarely has rules of its own, so the walk does not wait for them.
         let (mut view, mut scan) = walk(disk, &blocks, options, &cache.view, selection, &[])?;
         let survey = destination.survey()?;
-        if IgnoreRules::beyond_defaults(&survey.rules).is_some() {
+        let has_forgotten_disks = !cache.is_intact() && !survey.mount_points.is_empty();
+        if has_forgotten_disks {
+            cache.view.hidden.extend(survey.mount_points.places());
+        }
+        if has_forgotten_disks || IgnoreRules::beyond_defaults(&survey.rules).is_some() {
             (view, scan) = walk(disk, &blocks, options, &cache.view, Selection::All, &survey.rules)?;
         }
         cache.view = view;
@@ -266,6 +270,7 @@ impl<'a, D: BackupDisk> Source<'a, D> {
         let mut report = Report {
             omissions: Some(self.omissions().clone()),
             names: self.cache.owners.iter().filter_map(|id| Some((*id, id.name()?))).collect(),
+            mount_points: self.cache.view.mount_points(),
             ..start
         };
         // `sync-peer run` sees every temporary file, and sends whatever takes its place.

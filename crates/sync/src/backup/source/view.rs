@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::blocks::Block;
 use super::item::{Fingerprint, Item, short_hash};
-use crate::backup::catalog::{Body, Entry, listing_id, pair_up};
+use crate::backup::catalog::{Body, Entry, MountPoints, Place, listing_id, pair_up};
 use crate::merge::{ListingId, RelPath};
 
 #[derive(Clone)]
@@ -31,38 +31,6 @@ pub(super) struct Node {
     /// The reason why the backup keeps what it has at this path.
     pub(super) trouble: Option<String>,
     pub(super) subdirectories: Vec<RelPath>,
-}
-
-/// Shows whether a directory that has lost its files may be a mount point without its disk.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place {
-    Ordinary,
-    /// Has the identity of the directory.
-    Mounted(u64),
-    /// A mounted tmpfs, which starts empty at each boot, with a new identity.
-    InMemory,
-    /// It has never been readable.
-    Unknown,
-    /// It has replaced one of the others, and has not shown its files yet.
-    Replaced(Successor),
-}
-
-/// The [`Place`] that a replaced directory gets once it is accepted.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Successor {
-    Ordinary,
-    Mounted,
-    InMemory,
-}
-
-impl Successor {
-    pub(super) const fn place(self, identity: u64) -> Place {
-        match self {
-            Self::Ordinary => Place::Ordinary,
-            Self::Mounted => Place::Mounted(identity),
-            Self::InMemory => Place::InMemory,
-        }
-    }
 }
 
 /// One name of a directory of the source.
@@ -109,6 +77,15 @@ impl View {
         self.nodes.get(path).map(|node| node.place).or_else(|| self.hidden.get(path).copied())
     }
 
+    pub(super) fn mount_points(&self) -> MountPoints {
+        MountPoints::among(self.places())
+    }
+
+    fn places(&self) -> impl Iterator<Item = (&RelPath, Place)> {
+        let of_nodes = self.nodes.iter().map(|(path, node)| (path, node.place));
+        of_nodes.chain(self.hidden.iter().map(|(path, place)| (path, *place)))
+    }
+
     /// Returns true if the walk could not find out whether `path` exists.
     pub(super) fn hides(&self, path: &RelPath) -> bool {
         let nearest = self.nodes.get(path).or_else(|| path.ancestors().find_map(|at| self.nodes.get(&at)));
@@ -117,10 +94,9 @@ impl View {
 
     /// Remembers the mount points of the `previous` view that this one hides.
     pub(super) fn keep_hidden_places(&mut self, previous: &Self) {
-        let of_nodes = previous.nodes.iter().map(|(path, node)| (path, &node.place));
-        for (path, place) in of_nodes.chain(&previous.hidden) {
-            if *place != Place::Ordinary && !self.nodes.contains_key(path) && self.hides(path) {
-                self.hidden.insert(path.clone(), *place);
+        for (path, place) in previous.places() {
+            if place != Place::Ordinary && !self.nodes.contains_key(path) && self.hides(path) {
+                self.hidden.insert(path.clone(), place);
             }
         }
     }

@@ -86,7 +86,7 @@ impl FirstTree {
             }
         }
         self.make_durable(disk)?;
-        let head = Head { serial: 0, root: self.root, next: None, checked: clock_of(disk)?, running: None };
+        let head = Head::new(self.root, clock_of(disk)?);
         let mut books = Books { head, packs: std::mem::take(&mut self.packs), records: Records::default() };
         let written = write_catalog(disk, &mut books);
         self.packs = books.packs;

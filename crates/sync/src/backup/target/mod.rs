@@ -96,7 +96,8 @@ impl<D: BackupDisk> Destination for Target<D> {
         let lost = lost.map(|(path, _)| path.clone()).collect();
         let foreign = strays::strays(disk, &findings, &self.rules)?;
         *self.findings.lock() = Some(findings);
-        Ok(Survey { lost, foreign, partial: partial::paths(disk)?, rules })
+        let mount_points = self.shared.read().books.head.mount_points.clone();
+        Ok(Survey { lost, foreign, partial: partial::paths(disk)?, rules, mount_points })
     }
 
     fn top(&self) -> io::Result<Entry> {
@@ -181,7 +182,10 @@ impl<D: BackupDisk> Destination for Target<D> {
         layout::empty(disk, &RelPath::private(PARTIAL))?;
         let hopeless_bytes = state.hopeless_bytes;
         let books = &mut state.books;
-        books.record(disk, report.clone(), Ending::Ended)?;
+        let mut report = report.clone();
+        let mount_points = std::mem::take(&mut report.mount_points);
+        books.record(disk, report, Ending::Ended)?;
+        books.head.mount_points = mount_points;
         books.head.running = None;
         // A failure must not stop the expiry, which may remove its cause.
         let mut forgotten = Ok(());

@@ -1,6 +1,6 @@
 //! Passes what the index of a link of format 1 knows about the source on to the first run of format 2.
 
-use crate::backup::source::Place;
+use crate::backup::catalog::Place;
 use crate::backup::source::cache::{self, Seed};
 use crate::engine::read_index;
 use crate::folder::{BackupDisk, Disk, FileSystem, MOUNT_POINT_BIT, stat_of};

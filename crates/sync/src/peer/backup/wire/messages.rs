@@ -11,7 +11,7 @@ use crate::backup::destination::{Move, Refusal, Survey};
 use crate::merge::{ChunkId, DeviceId, ListingId, RelPath};
 
 /// Increase this number with each change of the frames, the messages or the changes.
-pub(in crate::peer) const VERSION: u32 = 1;
+pub(in crate::peer) const VERSION: u32 = 2;
 pub(super) const MAX_LANES: usize = 16;
 /// The number of frames that a lane may send ahead of their acknowledgements.
 pub(super) const WINDOW: usize = 16;
@@ -160,12 +160,13 @@ impl Reply {
                 out.push(reply::READY);
                 out.extend(id.iter().flat_map(|id| id.0));
             }
-            Self::Survey(Survey { lost, foreign, partial, rules }) => {
+            Self::Survey(Survey { lost, foreign, partial, rules, mount_points }) => {
                 out.push(reply::SURVEY);
                 put_list(out, lost, put_path);
                 put_list(out, foreign, put_path);
                 put_list(out, partial, put_path);
                 put_bytes(out, rules);
+                put_json(out, mount_points);
             }
             Self::Top(entry) => {
                 out.push(reply::TOP);
@@ -207,6 +208,7 @@ impl Reply {
                 foreign: list(input, inner_path)?,
                 partial: list(input, inner_path)?,
                 rules: input.bytes()?.to_vec(),
+                mount_points: json(input)?,
             }),
             reply::TOP => match Entry::decode(input)? {
                 top if top.listing().is_some() => Self::Top(top),
@@ -262,7 +264,7 @@ fn put_json(out: &mut Vec<u8>, value: &impl Serialize) {
 }
 
 fn json<T: DeserializeOwned>(input: &mut Input<'_>) -> io::Result<T> {
-    serde_json::from_slice(limited(input, MAX_JSON_BYTES)?).map_err(|_| invalid("report"))
+    serde_json::from_slice(limited(input, MAX_JSON_BYTES)?).map_err(|_| invalid("JSON"))
 }
 
 fn put_list<T>(

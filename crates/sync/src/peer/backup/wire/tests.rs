@@ -15,7 +15,7 @@ use super::changes::{Change, Decoder};
 use super::messages::{Call, MAX_LANES, Reply, Request, WINDOW};
 use super::{Control, Fault, Local, MAX_SILENCE, Pace, connect, frames, fuzzing, serve};
 use crate::backup::catalog::encoding::Input;
-use crate::backup::catalog::{Body, Entry, Report, Root, empty_listing, listing_id};
+use crate::backup::catalog::{Body, Entry, MountPoints, Place, Report, Root, empty_listing, listing_id};
 use crate::backup::destination::{Destination, Lane, Move, Refusal, Survey};
 use crate::folder::Manifest;
 use crate::merge::{ChunkId, ContentId, DeviceId, ListingId, RelPath, WallTime};
@@ -84,6 +84,7 @@ impl Destination for Recorder {
             foreign: Vec::new(),
             partial: [path("d/partial")].into(),
             rules: b"*.o".to_vec(),
+            mount_points: MountPoints::among([(&path("d"), Place::Mounted(u64::MAX))].into_iter()),
         })
     }
 
@@ -209,8 +210,12 @@ async fn session<T: Send + 'static>(
 
 /// Makes each call, and returns the answers as text.
 fn whole_run(destination: &dyn Destination) -> io::Result<Vec<String>> {
-    let Survey { lost, partial, rules, .. } = destination.survey()?;
-    let mut answers = vec![format!("{lost:?} {partial:?} {rules:?} {:?} {:?}", destination.id(), destination.top()?)];
+    let Survey { lost, partial, rules, mount_points, .. } = destination.survey()?;
+    let mut answers = vec![format!(
+        "{lost:?} {partial:?} {rules:?} {mount_points:?} {:?} {:?}",
+        destination.id(),
+        destination.top()?
+    )];
     destination.listings(&[listing_id(&[file("a"), directory("b")]); 200], &mut |entries| {
         answers.push(format!("{entries:?}"));
         Ok(())
