@@ -8,7 +8,6 @@ use crate::merge::{DeviceId, Entry, Event, EventId, RelPath, Tree, WallTime};
 /// What a path is.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Item {
-    /// In a backup, its mode also has the setuid, setgid and sticky bits.
     Plain(Entry),
     /// Only a backup has these.
     Special(SpecialFile),
@@ -40,15 +39,21 @@ impl Item {
         match entry.body {
             catalog::Body::Special(kind) => Self::Special(SpecialFile { kind, mode: entry.mode }),
             catalog::Body::File { .. } | catalog::Body::Directory { .. } | catalog::Body::Symlink { .. } => {
-                let mut plain = entry.synchronised().expect("only a special file has no plain form");
-                if let (Entry::File { mode, .. } | Entry::Directory { mode }, Some(attributes)) =
-                    (&mut plain, &entry.attributes)
-                {
-                    *mode |= attributes.special;
-                }
-                Self::Plain(plain)
+                Self::Plain(entry.synchronised().expect("only a special file has no plain form"))
             }
         }
+    }
+
+    /// Like [`Self::of`], but the mode also has the setuid, setgid and sticky bits. It is only for `ls`: a checkout has no
+    /// owners, so it must not set them.
+    pub(super) fn with_special_bits(entry: &catalog::Entry) -> Self {
+        let mut item = Self::of(entry);
+        if let Self::Plain(Entry::File { mode, .. } | Entry::Directory { mode }) = &mut item
+            && let Some(attributes) = &entry.attributes
+        {
+            *mode |= attributes.special;
+        }
+        item
     }
 
     /// Returns `None` unless it is a regular file.

@@ -18,7 +18,7 @@ pub(super) fn log(path: &RelPath, home: &Home, output: &Output) -> Result<(), Fa
 }
 
 pub(super) fn ls(path: &RelPath, home: &Home, at: Option<&str>, output: &Output) -> Result<(), Failure> {
-    let items = Past::open(home).and_then(|past| past.items(path, at)).map_err(of_sync)?;
+    let items = Past::open(home).and_then(|past| past.listing(path, at)).map_err(of_sync)?;
     history::list(items, path, output)
 }
 

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use super::steps::{self, Compared, Depth, Step};
-use crate::backup::catalog::Root;
+use crate::backup::catalog::{Entry, Root};
 use crate::backup::reader::Reader;
 use crate::folder::Disk;
 use crate::merge::{DeviceId, History, Moment, RelPath};
@@ -68,6 +68,22 @@ impl<'a> Past<'a> {
             return Ok(self.compare(Root::empty(), root, top, Depth::AllBelow)?.after);
         }
         Ok(items_in(&past::tree_at(self.home, self.old_log()?, at)?, top))
+    }
+
+    /// Like [`Self::items`], with the modes that `ls` shows.
+    pub fn listing(&self, top: &RelPath, at: Option<&str>) -> Result<Items, Error> {
+        let Some(root) = self.root_at(at)? else { return self.items(top, at) };
+        let trees = self.reader.trees();
+        let mut items = Items::new();
+        if let Some(entry) = trees.find(root, top).map_err(self.home.read_error())? {
+            let mut add = |path: &RelPath, entry: &Entry| {
+                items.insert(path.clone(), Item::with_special_bits(entry));
+                Ok(())
+            };
+            trees.walk(top, &entry, &mut add).map_err(self.home.read_error())?;
+        }
+        items.remove(&RelPath::root());
+        Ok(items)
     }
 
     /// Returns two states. They may lack the paths at which they are equal.
