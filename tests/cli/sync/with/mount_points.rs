@@ -49,6 +49,20 @@ fn bare_mount_point_is_confirmed_only_by_its_exact_number() {
 }
 
 #[test]
+fn number_for_one_bare_mount_point_does_not_confirm_two() {
+    let site = Site::new();
+    let mount = |name| Mount::tmpfs(&site.path(name), "1M");
+    let Some(disks) = mount("docs/one").zip(mount("docs/two")) else { return };
+    site.shell("touch docs/kept docs/one/file docs/two/file");
+    site.back_up("");
+    drop(disks);
+    site.run(&format!("{BACKUP} --yes-delete 1")).expect(1).expect_stderr(&["add --yes-delete 2"]);
+    assert_eq!(site.shell("ls b/one b/two"), "b/one: file b/two: file");
+    site.back_up("--yes-delete 2");
+    assert_eq!(site.shell("ls b/one b/two"), "b/one: b/two:");
+}
+
+#[test]
 fn missing_disk_is_noticed_without_the_cache() {
     for backup in [BACKUP, "once docs --with host:../b --send-only"] {
         let site = Site::new();

@@ -93,20 +93,18 @@ impl<'a> ReplacedDisks<'a> {
         self.disks.retain(|_, counts| counts.looks_unmounted());
         let is_bare = |path: &RelPath| self.view.nodes[path].place == Place::Replaced(Successor::Ordinary);
         let on_other_disks: u64 = self.disks.iter().filter(|(path, _)| !is_bare(path)).map(|(_, it)| it.lost()).sum();
+        let in_all: u64 = self.disks.values().map(Counts::lost).sum();
         let mut unmounted = Vec::new();
-        for (path, counts) in self.disks {
+        for path in self.disks.into_keys() {
             // A nightly job may always have a generous `--yes-delete`, which must not cover a disk that failed to mount.
             let (to_confirm, is_confirmed) = if is_bare(path) {
-                (counts.lost(), confirmed as u64 == counts.lost())
+                (in_all, confirmed as u64 == in_all)
             } else {
                 (on_other_disks, confirmed as u64 >= on_other_disks)
             };
             if !is_confirmed {
-                let why = format!(
-                    "its files are missing, and its disk may be unmounted, so the backup keeps them. If the directory is as \
-                     it should be, add --yes-delete {to_confirm}"
-                );
-                unmounted.push((path.clone(), why));
+                let fact = "its files are missing, and its disk may be unmounted, so the backup keeps them";
+                unmounted.push((path.clone(), format!("{fact}. To delete them there, add --yes-delete {to_confirm}")));
             }
         }
         unmounted
