@@ -9,8 +9,8 @@ use super::encoding::invalid;
 use super::mount_points::MountPoints;
 use super::records::Report;
 use super::tree::Root;
-use crate::folder::{FileSystem, is_absent};
-use crate::merge::WallTime;
+use crate::folder::{FileSystem, is_absent, shortage};
+use crate::merge::{RelPath, WallTime};
 
 const FILE: &str = "head";
 
@@ -51,6 +51,7 @@ impl Head {
                 Ok(head) if newest.as_ref().is_none_or(|other| other.serial < head.serial) => newest = Some(head),
                 Ok(_) => {}
                 Err(error) if is_absent(&error) => {}
+                Err(error) if shortage(&error).is_some() => return Err(error),
                 Err(error) => failure = Some(error),
             }
         }
@@ -60,13 +61,21 @@ impl Head {
         }
     }
 
-    fn read_copy(disk: &impl FileSystem, path: &crate::merge::RelPath) -> io::Result<Self> {
+    fn read_copy(disk: &impl FileSystem, path: &RelPath) -> io::Result<Self> {
         copies::unseal(&copies::read_whole(disk, path)?).ok_or_else(|| invalid("head"))
     }
 
     /// Returns the copies that are missing or damaged.
-    pub(crate) fn faults(disk: &impl FileSystem) -> Vec<crate::merge::RelPath> {
-        copies::paths(FILE).into_iter().filter(|path| Self::read_copy(disk, path).is_err()).collect()
+    pub(crate) fn faults(disk: &impl FileSystem) -> io::Result<Vec<RelPath>> {
+        let mut faults = Vec::new();
+        for path in copies::paths(FILE) {
+            match Self::read_copy(disk, &path) {
+                Ok(_) => {}
+                Err(error) if shortage(&error).is_some() => return Err(error),
+                Err(_) => faults.push(path),
+            }
+        }
+        Ok(faults)
     }
 
     /// Replaces both copies durably, with the next serial number.

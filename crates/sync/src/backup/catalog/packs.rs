@@ -289,8 +289,10 @@ pub(super) fn flaws(disk: &impl FileSystem, check: Check) -> io::Result<Vec<Flaw
     let mut flaws = Vec::new();
     for name in names_on(disk)? {
         for path in copies::paths(&name) {
-            if let Err(error) = check_copy(disk, &path, check) {
-                flaws.push(Flaw { pack: name.clone(), path, is_missing: is_absent(&error) });
+            match check_copy(disk, &path, check) {
+                Ok(()) => {}
+                Err(error) if shortage(&error).is_some() => return Err(error),
+                Err(error) => flaws.push(Flaw { pack: name.clone(), path, is_missing: is_absent(&error) }),
             }
         }
     }
@@ -315,6 +317,7 @@ fn names_on(disk: &impl FileSystem) -> io::Result<BTreeSet<String>> {
         match disk.names(&directory) {
             Ok(names) => all.extend(names.into_iter().filter_map(|name| String::from_utf8(name.into()).ok())),
             Err(error) if is_absent(&error) => {}
+            Err(error) if shortage(&error).is_some() => return Err(error),
             Err(error) => errors.push(error),
         }
     }

@@ -10,7 +10,7 @@ use super::mount_points::MountPoints;
 use super::tree::Root;
 use crate::backup::omissions::{Omissions, Vanished};
 use crate::folder::attributes::Id;
-use crate::folder::{FileSystem, is_absent, is_full};
+use crate::folder::{FileSystem, is_absent, is_full, shortage};
 use crate::merge::{ContentId, RelPath, WallTime};
 
 const FILE: &str = "runs.jsonl";
@@ -111,13 +111,14 @@ enum Gap {
 }
 
 impl Records {
-    /// Fails only if no copy can be read.
+    /// Fails only if no copy can be read, or if the system lacks resources.
     pub(crate) fn read(disk: &impl FileSystem) -> io::Result<Self> {
         let [first, second] = copies::paths(FILE).map(|path| match copies::read_whole(disk, &path) {
             Err(error) if is_absent(&error) => Ok(Vec::new()),
             text => text,
         });
         let texts = match (first, second) {
+            (Err(error), _) | (_, Err(error)) if shortage(&error).is_some() => return Err(error),
             (Err(error), Err(_)) => return Err(error),
             (first, second) => [first.unwrap_or_default(), second.unwrap_or_default()],
         };

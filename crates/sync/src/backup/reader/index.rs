@@ -48,6 +48,7 @@ impl Locator {
                         *current = Arc::new(Index::new(head));
                     }
                 }
+                Err(error) if shortage(&error).is_some() => return Err(error),
                 // During a batch, a file may have moved to a place that the attempt had passed.
                 Ok(_) | Err(_) if index.head.next.is_some() => return Ok(attempt(&index)),
                 Ok(_) | Err(_) => return Ok(None),

@@ -19,7 +19,7 @@ pub(crate) use renames::former_path;
 use search::Search;
 
 use super::catalog::{Ending, Head, Packs, Records, Report, Root, Trees};
-use crate::folder::BackupDisk;
+use crate::folder::{BackupDisk, shortage};
 use crate::merge::{ContentId, RelPath, WallTime};
 
 pub(crate) struct Reader<D> {
@@ -38,6 +38,7 @@ impl<D: BackupDisk> Reader<D> {
         let head = match Head::read(&disk) {
             Ok(Some(head)) => head,
             Ok(None) => head_of_last_run(&records).ok_or_else(|| io::Error::other("its catalog has no head"))?,
+            Err(error) if shortage(&error).is_some() => return Err(error),
             Err(error) => head_of_last_run(&records).ok_or(error)?,
         };
         let packs = Packs::open(&disk)?;

@@ -31,7 +31,7 @@ pub fn clean(home: &Home, limits: Limits, is_dry: bool) -> Result<Cleaned, Error
 
     let mut stock = Stock { disk: &disk, packs: &mut packs, records: &mut records, head: &head };
     let cleaned = stock.clean_thoroughly(retention);
-    if !Head::faults(&disk).is_empty() {
+    if !Head::faults(&disk).map_err(&failed)?.is_empty() {
         head.write(&disk).map_err(&failed)?;
     }
     cleaned.map_err(&failed)

@@ -58,7 +58,7 @@ fn has_changed<D: BackupDisk>(reader: &Reader<D>, roots: [Root; 4], path: &RelPa
 }
 
 fn damaged_copies<D: BackupDisk>(reader: &Reader<D>) -> io::Result<Vec<RelPath>> {
-    let mut copies = Head::faults(&reader.disk);
+    let mut copies = Head::faults(&reader.disk)?;
     copies.extend(reader.records.faults());
     copies.extend(Packs::faults(&reader.disk)?);
     Ok(copies)

@@ -7,7 +7,7 @@ use rand_chacha::rand_core::SeedableRng;
 use rustix::io::Errno;
 
 use super::site::{Site, TIME, directory, file, patch, symlink, upload};
-use crate::backup::catalog::{DIRECTORIES, Entry, Line, Records};
+use crate::backup::catalog::{DIRECTORIES, Entry, Head, Line, Packs, Records};
 use crate::backup::destination::{Destination, Lane, Move};
 use crate::backup::reader::Reader;
 use crate::backup::target::{Target, recover};
@@ -43,7 +43,7 @@ fn stop_everywhere(quirks: Quirks, can_flush_all: bool) {
         ["a", "b", "c", "d", "tree/x", "from/x"].iter().try_for_each(|name| upload(lane, name, name.as_bytes()))
     });
     // The reserve would take most of the time.
-    site.disk.set_error(RelPath::private("reserve"), Some(rustix::io::Errno::ACCESS));
+    site.disk.set_error(RelPath::private("reserve"), Some(Errno::ACCESS));
     crate::backup::target::layout::empty(&site.disk.editor(), &RelPath::private("reserve")).unwrap();
     let before = site.disk.backup();
     for calls in 0.. {
@@ -211,4 +211,11 @@ fn lack_of_descriptors_is_not_taken_for_damage() {
     assert_eq!(Errno::from_io_error(&read().unwrap_err()), Some(Errno::MFILE));
     fail_catalog(None);
     assert!(read().unwrap());
+
+    // An intact copy must not hide the cause either.
+    let disk = site.disk.peer();
+    disk.set_error(RelPath::private(DIRECTORIES[1]), Some(Errno::NOMEM));
+    let errors =
+        [Head::read(&disk).err(), Head::faults(&disk).err(), Records::read(&disk).err(), Packs::faults(&disk).err()];
+    assert_eq!(errors.map(|error| Errno::from_io_error(&error?)), [Some(Errno::NOMEM); 4]);
 }
