@@ -65,3 +65,20 @@ impl MountPoints {
         valid.filter(|(path, _)| !path.is_root())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_form_is_read_and_written_unchanged() {
+        let stored = r#"[["YQ==",{"mounted":7}],["Yg==","in_memory"],["YS9j",{"replaced":"ordinary"}]]"#;
+        let places: Vec<_> = serde_json::from_str::<MountPoints>(stored).unwrap().places().collect();
+        let expected =
+            [("a", Place::Mounted(7)), ("b", Place::InMemory), ("a/c", Place::Replaced(Successor::Ordinary))];
+        assert_eq!(places, expected.map(|(path, place)| (RelPath::new(path.to_owned()).unwrap(), place)));
+
+        let again = MountPoints::among(places.iter().map(|(path, place)| (path, *place)));
+        assert_eq!(serde_json::to_string(&again).unwrap(), stored);
+    }
+}
