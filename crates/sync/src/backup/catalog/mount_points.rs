@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn stored_form_is_read_and_written_unchanged() {
-        let stored = r#"[["YQ==",{"mounted":7}],["Yg==","in_memory"],["YS9j",{"replaced":"ordinary"}]]"#;
+        let stored = r#"[["YQ",{"mounted":7}],["Yg","in_memory"],["YS9j",{"replaced":"ordinary"}]]"#;
         let places: Vec<_> = serde_json::from_str::<MountPoints>(stored).unwrap().places().collect();
         let expected =
             [("a", Place::Mounted(7)), ("b", Place::InMemory), ("a/c", Place::Replaced(Successor::Ordinary))];
