@@ -168,6 +168,11 @@ fn folder_that_escapes_two_walks_keeps_its_files() {
     assert!(run_backups(&[896]).busy_runs > 0);
 }
 
+#[test]
+fn directory_that_failed_once_stays_doubtful_without_the_cache() {
+    assert!(run_backups(&[922]).disk_calls > 1000);
+}
+
 /// `NETBELT_SEED` selects one seed, or the first of `NETBELT_SEEDS`.
 #[test]
 #[ignore = "slow"]

@@ -49,7 +49,7 @@ pub(super) struct Nights {
     expirable: Expirable,
     /// True once the backup has a catalog. A real backup then has format 2.
     is_established: bool,
-    /// True if a path of the source has been unreadable. Such a directory may have been a mount point.
+    /// True if a path of the source has been unreadable, even for one call. Such a directory may have been a mount point.
     had_unreadable_path: bool,
     archive: Archive,
     head: Snapshot,
@@ -292,12 +292,14 @@ impl Nights {
         if matches!(schedule.strike, Some((Side::Target, _, Strike::Fill(_)))) && self.expirable == Expirable::None {
             self.expirable = Expirable::Old;
         }
+        let may_fail_one_call = matches!(schedule.strike, Some((Side::Source, _, Strike::Error)));
         let retention = Retention { keep: self.keep, periods: self.periods };
         let terms = Terms { retention, verifies: self.dice.one_in(2), rules: Vec::new(), forget: Vec::new() };
         let (result, events) =
             Events::during(&self.source, &self.target, &self.user, schedule, self.dice.fork(), || {
                 Self::back_up(&self.source, &self.target, terms, &mut self.is_established)
             });
+        self.had_unreadable_path |= may_fail_one_call && events.has_struck;
         self.figures.disk_calls += (events.source_calls + events.target_calls) as u64;
         let ending = match &result {
             Ok(outcome) => format!("skipped {:?}, warnings {:?}", outcome.skipped, outcome.warnings),
@@ -350,7 +352,7 @@ impl Nights {
         Ok(())
     }
 
-    /// Returns true if a run has skipped only a directory whose disk may be unmounted. The user removes it, as the message advises.
+    /// Returns true if a run has skipped only a directory whose disk may be unmounted. The user then removes it.
     fn remove_doubtful(&self, outcome: &Outcome) -> bool {
         let mut user = self.user.lock();
         let is_directory = |path| user.files.get(path).is_some_and(|item| item.data == Data::Directory);
