@@ -144,19 +144,24 @@ fn member_that_has_missed_the_replacement_of_its_leader_returns_after_a_transfer
     // With a fourth member, the others keep a majority.
     let mut join = node_in(cluster.dir(), "n4");
     join.args(["--join", &cluster.addr(1).to_string()]);
-    let _fourth = TestNode::start(join);
-    let second = cluster.addr(1);
-    let wait_for_four_voters = || {
-        eventually("four voters", || {
-            let members = http::get(second, "/members").unwrap().text();
-            if members.matches(r#""voter":true"#).count() == 4 { Ok(()) } else { Err(members) }
-        });
+    let fourth = TestNode::start(join);
+    let running = [cluster.addr(1), cluster.addr(2), fourth.addr];
+    // A transfer needs the votes of all three, and a node drops its vote while it waits to dial the candidate again.
+    let wait_for_linked_voters = || {
+        for addr in running {
+            eventually("four voters, of which three are linked", || {
+                let status = http::get(addr, "/status").unwrap().json();
+                let count =
+                    |field| status["members"].as_array().into_iter().flatten().filter(|it| it[field] == true).count();
+                if count("voter") == 4 && count("connected") == 2 { Ok(()) } else { Err(status) }
+            });
+        }
     };
-    wait_for_four_voters();
+    wait_for_linked_voters();
     ctl(&cluster, 1, "transfer n2").expect(0);
     ctl(&cluster, 1, "members remove n3").expect(0);
     let _third = rejoin(&mut cluster, 2, 1);
-    wait_for_four_voters();
+    wait_for_linked_voters();
     ctl(&cluster, 1, "transfer n3").expect(0);
     cluster.restart(0);
     cluster.node(0).process.err.line_with("If n3 was replaced while n1 was down, run raft-ctl transfer");
