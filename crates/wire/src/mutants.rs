@@ -109,6 +109,10 @@ pub const NAMES: &[&str] = &[
     "bully_first_term_ignores_clock",
     "bully_first_term_repeats_second",
     "bully_yields_before_command_ends",
+    "bully_waits_own_timeout",
+    "bully_releases_before_addresses_expire",
+    "bully_yields_to_candidate",
+    "bully_sticky_leader_answers_takeover",
     // Replica.
     "replica_acknowledges_before_durable",
     "replica_change_counts_rejoiner",

@@ -11,7 +11,8 @@ use thiserror::Error;
 
 use super::types::{Id, Rule};
 
-/// Configuration of a node. All fields except `id`, `peers` and `drains` must be the same on all nodes.
+/// Configuration of a node. `rule`, `quorum` and `heartbeat` must be the same on all nodes. In classic mode, so must `sticky`, `timeout`
+/// and `grace`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     pub id: Id,
@@ -20,16 +21,22 @@ pub struct Config {
     pub rule: Rule,
     /// Enables quorum mode: a leader needs durable votes from a majority, and steps down if it loses contact with the majority.
     pub quorum: bool,
-    /// If true, the current leader remains the leader even if a higher-ranked node joins.
+    /// If true, this node neither yields to a higher-ranked node, nor takes over from a lower-ranked one.
     pub sticky: bool,
+    /// If false, this node takes over from no leader, but may still yield.
+    pub may_take_over: bool,
     /// Interval between heartbeats.
     pub heartbeat: Duration,
     /// Time without a message after which a peer counts as down.
     pub timeout: Duration,
+    /// The longest `timeout` on which the lease of any node may rest. A value below `timeout` has no effect.
+    pub longest_timeout: Duration,
     /// Time that the leader's child process may take to exit after the leader steps down.
     pub grace: Duration,
     /// If true, a leader in quorum mode keeps its lease until its child process has exited, before it yields to a higher-ranked node.
     pub drains: bool,
+    /// If true, the leader holds addresses, which the kernel keeps until `grace` after the end of the lease unless they are removed.
+    pub holds_addresses: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, Error)]
@@ -46,7 +53,7 @@ pub enum ConfigError {
     TimeoutTooShort { heartbeat: Duration, grace: Duration, timeout: Duration },
 }
 
-/// Hashes only the id. This is enough for a model checker, because the configuration of a node never changes.
+/// Hashes only the id. This is enough for a model checker, which never changes the configuration of a node.
 impl Hash for Config {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.id.hash(hasher);
@@ -62,10 +69,13 @@ impl Config {
             rule: Rule::Highest,
             quorum: false,
             sticky: false,
+            may_take_over: true,
             heartbeat: BULLY_HEARTBEAT,
             timeout: BULLY_TIMEOUT,
+            longest_timeout: Duration::ZERO,
             grace: BULLY_GRACE,
             drains: false,
+            holds_addresses: false,
         }
     }
 
@@ -93,10 +103,29 @@ impl Config {
         if mutant!("bully_lease_without_grace") { self.timeout } else { self.timeout - self.grace }
     }
 
-    /// Returns the range of the election timeout, which is how long a follower waits for its leader. The minimum is `timeout` plus 10 %, to
-    /// allow for clock drift and for the time to kill a process. The random spread keeps followers from starting elections simultaneously.
+    /// Returns the timeout that every wait for a leader uses: the longest of all nodes. A lease rests on the leader's own timeout, so a
+    /// voter with a shorter one would vote too early.
+    pub fn wait(&self) -> Duration {
+        if mutant!("bully_waits_own_timeout") { self.timeout } else { self.timeout.max(self.longest_timeout) }
+    }
+
+    /// Returns the range of the election timeout, which is how long a follower waits for its leader. The minimum is [`Config::wait`] plus
+    /// 10 %, to allow for clock drift and for the time to kill a process. The random spread keeps followers from starting elections
+    /// simultaneously.
     pub fn silence(&self) -> RangeInclusive<Duration> {
-        self.timeout + self.margin()..=self.timeout + self.timeout / 4
+        let wait = self.wait();
+        wait + wait / 10..=wait + wait / 4
+    }
+
+    /// Returns how long a former leader waits for the report that its child process and its addresses are gone.
+    pub(super) fn leaving_time(&self) -> Duration {
+        let outlasts_lease = self.holds_addresses && !mutant!("bully_releases_before_addresses_expire");
+        self.margin() + if outlasts_lease { self.timeout } else { self.grace }
+    }
+
+    /// Returns true if this node asks a lower-ranked leader to step down.
+    pub(super) const fn takes_over(&self) -> bool {
+        !self.sticky && self.may_take_over
     }
 
     /// Returns the safety margin that is added to timeouts to allow for clock drift.

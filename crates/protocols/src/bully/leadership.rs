@@ -1,7 +1,6 @@
 //! Heartbeats, leases and role changes (becoming the leader, following, stepping down).
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use netbelt_wire::mutant;
 use netbelt_wire::time::Time;
@@ -31,6 +30,7 @@ impl Bully {
             self.one_way.on_lead(now);
         }
         self.role = Role::Leader { term, reason, acks, is_draining: false };
+        self.successor = None;
         out.emit(Event::Leader { leader: self.config.id, term, reason });
         self.broadcast_heartbeat(now, out);
         self.reset_lease_timer(now, out);
@@ -80,6 +80,7 @@ impl Bully {
         self.one_way.on_message(from);
         let Some(peer) = self.peers.get_mut(&from) else { return };
         peer.last_contact = peer.last_contact.max(now);
+        peer.has_refused = false;
         if !std::mem::replace(&mut peer.is_alive, true) {
             out.emit(Event::PeerUp { peer: from });
             self.send(from, self.heartbeat_body(now), out);
@@ -137,7 +138,7 @@ impl Bully {
         };
         if is_older {
             self.send(from, Body::Alive, out); // informs the stale leader of the current term
-        } else if from_better || self.config.sticky || !self.may_start_election(now) {
+        } else if from_better || !self.config.takes_over() || !self.may_start_election(now) {
             self.follow(from, term, reason, out);
         } else if !matches!(self.role, Role::Candidate { .. } | Role::Leaving { .. }) {
             self.start_election(now, Reason::BetterIdStarted, out);
@@ -171,7 +172,7 @@ impl Bully {
         self.follow(from, term, reason, out);
         self.send(from, Body::Following { sent }, out);
         let alive = self.peers.values().filter(|peer| peer.is_alive).count();
-        if !self.is_better(from) && !self.config.sticky && now >= self.no_election_until && self.is_majority(alive) {
+        if !self.is_better(from) && self.config.takes_over() && !self.stands_aside(now) && self.is_majority(alive) {
             self.send(from, Body::Election, out);
         }
     }
@@ -184,6 +185,7 @@ impl Bully {
     fn follow(&mut self, leader: Id, term: Term, reason: Reason, out: &mut Effects<Self>) {
         let is_known = matches!(self.role, Role::Follower { leader: Some(known), .. } if known == (leader, term));
         if !is_known {
+            self.successor = None;
             out.emit(Event::Leader { leader, term, reason });
         }
         self.yield_backoff = None;
@@ -200,35 +202,15 @@ impl Bully {
             let latest = acks.entry(from).or_insert(sent);
             *latest = sent.max(*latest);
             self.reset_lease_timer(now, out);
+            if self.is_better(from)
+                && let Some(peer) = self.peers.get_mut(&from)
+            {
+                peer.last_acknowledgement = Some(now);
+            }
         } else if let Role::Leaving { reason, .. } | Role::Follower { reason, .. } = self.role
             && reason == Reason::LostQuorum
         {
             self.on_late_response(now, from);
-        }
-    }
-
-    /// Steps down at the application's request. The node then starts no election for the duration `rest`, or for the time that its peers
-    /// need to elect a new leader, whichever is longer.
-    pub(super) fn resign(&mut self, now: Time, reason: Reason, rest: Duration, out: &mut Effects<Self>) {
-        if matches!(self.role, Role::Leader { .. }) {
-            let failover_time = self.config.grace + self.config.timeout + self.config.margin();
-            self.no_election_until = now + rest.max(failover_time);
-            self.step_down(now, reason, out);
-        }
-    }
-
-    /// Leaves the elections of the time `rest` to the other nodes.
-    pub(super) fn on_command_lost(&mut self, now: Time, rest: Duration, out: &mut Effects<Self>) {
-        if rest.is_zero() || matches!(self.role, Role::Leader { .. }) {
-            return self.resign(now, Reason::CommandLost, rest, out);
-        }
-        let ends_earlier = now + rest < self.no_election_until;
-        self.no_election_until = now + rest;
-        if let Role::Follower { leader: None, reason } = &mut self.role {
-            *reason = Reason::CommandLost; // with `Reason::Start`, this node would grant no pre-vote to a lower one
-            if ends_earlier {
-                self.schedule_election(now, Reason::CommandLost, out);
-            }
         }
     }
 
@@ -241,7 +223,7 @@ impl Bully {
         let term = self.term();
         out.emit(Event::StepDown { term, reason });
         if self.config.quorum || matches!(reason, Reason::Resigned | Reason::CommandLost) {
-            let over = self.config.grace + self.config.margin();
+            let over = self.config.leaving_time();
             self.no_vote_until = self.no_vote_until.max(now + over);
             self.role = Role::Leaving { term, reason };
             out.set_timer(Timer::Silence, over..=over);
@@ -267,7 +249,11 @@ impl Bully {
             let releases = self.config.quorum && self.patience.round_trip(from).is_some();
             // Without a known leader, the term may be a later one than the sender has led.
             self.released_term = if releases { leader.map(|(_, term)| term) } else { None };
+            // The waits after a start, a resignation and an election make room for a leader, and that leader has left.
+            self.no_election_until = self.no_election_until.min(now);
+            self.last_election = None;
             self.schedule_election(now, reason, out);
+            self.offer_pre_votes(now, out);
         }
     }
 }

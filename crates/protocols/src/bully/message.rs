@@ -128,6 +128,14 @@ pub enum Command {
         /// always waits at least one timeout.
         rest: Duration,
     },
+    /// Starts no election for at least the time `rest`, because a peer is in a better state. Does not affect a leader.
+    Postpone { rest: Duration },
+    /// Leaves the next election to `successor`, and ends the rest of that node. A leader hands over, so give it this command last.
+    Prefer { successor: Id },
+    /// Replaces [`Config::longest_timeout`](super::Config::longest_timeout). It must precede the messages of a node with that timeout.
+    Wait { longest_timeout: Duration },
+    /// Clears [`Config::may_take_over`](super::Config::may_take_over).
+    ForgoTakeovers,
     /// Responds to [`Event::Handover`] after the child process has exited. The leader of `term` steps down.
     Yield { term: Term },
     /// Reports that all child processes of the former leader have exited, so the next election need not wait for the grace period.
@@ -146,7 +154,7 @@ pub enum Event {
         /// Reason why the leader started its election.
         reason: Reason,
     },
-    /// A higher-ranked node waits to take over. This node leads until the application has stopped its child process, without a time limit,
+    /// Another node waits to take over. This node leads until the application has stopped its child process, without a time limit,
     /// and has sent [`Command::Yield`].
     Handover { term: Term },
     /// This node has stepped down as the leader. The application must stop its child process within the grace period.

@@ -40,6 +40,8 @@
 //! The lease requires that the clock rates differ by at most a tenth. It needs no synchronised clocks and no bound on message delays. If
 //! the leader's *computer* pauses, the child process cannot be stopped in time. The term serves as a fencing token for that case.
 //!
+//! The nodes may have different timeouts. A lease rests on that of its leader, and every voter waits for the longest ([`Config::wait`]).
+//!
 //! A node requests votes only if no better node is a candidate and a majority has granted its pre-vote. So a partitioned node does not
 //! raise the term, and does not disrupt the cluster when it returns.
 //!
@@ -47,6 +49,7 @@
 
 #![warn(clippy::wildcard_enum_match_arm)] // inputs, messages and effects are matched exhaustively
 
+mod candidacy;
 mod config;
 mod contact;
 mod election;

@@ -28,6 +28,10 @@ impl Protocol for Bully {
             Input::Elapsed(Timer::Silence) => self.on_election_timeout(now, out),
             Input::Requested(Command::Resign) => self.resign(now, Reason::Resigned, Duration::ZERO, out),
             Input::Requested(Command::Lose { rest }) => self.on_command_lost(now, rest, out),
+            Input::Requested(Command::Postpone { rest }) => self.postpone(now, rest, out),
+            Input::Requested(Command::Prefer { successor }) => self.prefer(now, successor, out),
+            Input::Requested(Command::Wait { longest_timeout }) => self.config.longest_timeout = longest_timeout,
+            Input::Requested(Command::ForgoTakeovers) => self.config.may_take_over = false,
             Input::Requested(Command::Yield { term }) => self.on_drained(now, term, out),
             Input::Requested(Command::Ended) => self.on_ended(now, out),
             Input::Synced { .. } => {}
@@ -35,8 +39,11 @@ impl Protocol for Bully {
         invariants::check_local(self);
     }
 
-    fn observe(&mut self, now: Time, observation: Observation<Id>, _: &mut Effects<Self>) {
+    fn observe(&mut self, now: Time, observation: Observation<Id>, out: &mut Effects<Self>) {
         self.patience.observe(now, observation);
+        if let Observation::Refused(peer) = observation {
+            self.on_refusal(now, peer, out);
+        }
     }
 
     fn audience(&self) -> Audience<Id> {

@@ -68,8 +68,9 @@ impl fmt::Display for Figures {
 pub struct Electors {
     peers: Vec<Id>,
     draws: Draws,
-    /// Configuration that all nodes share.
+    /// Configuration that all nodes share, unless `has_unequal_times`.
     config: Config,
+    has_unequal_times: bool,
     /// True if the simulation injects no faults. The classic bully algorithm assumes such a fault-free run.
     is_fault_free: bool,
     max_command_lifetime: Option<Duration>,
@@ -104,6 +105,13 @@ impl fmt::Display for Electors {
     }
 }
 
+/// Gives every third node the `longest` settings, and the others a lease of two heartbeats. Every second node is sticky.
+fn unequal_config(longest: &Config, id: Id) -> Config {
+    let short = longest.timeout.min(longest.grace + 2 * longest.heartbeat);
+    let timeout = if id.0.is_multiple_of(3) { longest.timeout } else { short };
+    Config { timeout, longest_timeout: longest.timeout, sticky: id.0.is_multiple_of(2), ..longest.clone() }
+}
+
 const fn on_off(on: bool) -> &'static str {
     if on { "on" } else { "off" }
 }
@@ -130,7 +138,8 @@ impl Scenario for Electors {
         let grace = draw_within(rng, &(timeout / 20..=timeout / 2));
         let is = |name, drawn| plan.choice(name).map_or(drawn, |chosen| chosen == "on");
         let quorum = is("quorum", quorum);
-        let sticky = is("sticky", sticky);
+        let has_unequal_times = quorum && plan.choice("times") == Some("unequal");
+        let sticky = is("sticky", sticky) || has_unequal_times;
         let drawn = if lowest { Rule::Lowest } else { Rule::Highest };
         let rule = plan.choice("rule").and_then(|rule| rule.parse().ok()).unwrap_or(drawn);
         let drains = quorum && plan.has(HANDOVER);
@@ -153,6 +162,7 @@ impl Scenario for Electors {
             peers,
             draws,
             config,
+            has_unequal_times,
             max_command_lifetime,
             checker: Checker::default(),
             wiped: Vec::new(),
@@ -172,7 +182,9 @@ impl Scenario for Electors {
     }
 
     fn spawn(&self) -> Spawn<Bully> {
-        self.operator.spawn(self.config.clone())
+        let shared = self.config.clone();
+        let has_unequal_times = self.has_unequal_times;
+        self.operator.spawn(move |id| if has_unequal_times { unequal_config(&shared, id) } else { shared.clone() })
     }
 
     fn next_at(&self) -> Option<Time> {

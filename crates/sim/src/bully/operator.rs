@@ -60,14 +60,14 @@ impl Operator {
         }
     }
 
-    pub(super) fn spawn(&self, config: Config) -> Spawn<Bully> {
+    pub(super) fn spawn(&self, config_of: impl Fn(Id) -> Config + 'static) -> Spawn<Bully> {
         let settings = Rc::clone(&self.settings);
         let has_clock = self.has_clock;
         Box::new(move |id, _, records| {
             let settings = settings.borrow();
             let peers = settings.nodes.iter().copied().filter(|peer| *peer != id).collect();
             let mut machine =
-                Bully::recover(Config { id, peers, ..config.clone() }, records).expect("such times are never drawn");
+                Bully::recover(Config { id, peers, ..config_of(id) }, records).expect("such times are never drawn");
             if let Some(doubted) = settings.doubted.get(&id) {
                 machine.await_peers(*doubted, machine.config().peers.clone());
             }

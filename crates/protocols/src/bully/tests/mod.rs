@@ -1,5 +1,6 @@
 //! Tests of the protocol rules, and randomised tests of small clusters on a faulty network.
 
+mod failover;
 mod links;
 mod memory;
 mod network;

@@ -17,7 +17,7 @@ pub(super) const fn at(ms: u64) -> Time {
 }
 
 /// Returns node `id` of a cluster with `size` nodes, started at time 0.
-fn node(id: u64, size: u64, configure: impl Fn(&mut Config)) -> Bully {
+pub(super) fn node(id: u64, size: u64, configure: impl Fn(&mut Config)) -> Bully {
     let mut config = Config::new(Id(id), (1..=size).filter(|peer| *peer != id).map(Id));
     configure(&mut config);
     let mut node = Bully::recover(config, []).unwrap();
@@ -25,7 +25,7 @@ fn node(id: u64, size: u64, configure: impl Fn(&mut Config)) -> Bully {
     node
 }
 
-fn quorum(config: &mut Config) {
+pub(super) fn quorum(config: &mut Config) {
     config.quorum = true;
 }
 
@@ -334,6 +334,7 @@ fn leader_steps_down_less_often_after_each_failed_takeover() {
         while node.role() == RoleName::Leader {
             now += 500;
             receive(&mut node, now, 1, term, Body::Following { sent: at(now) });
+            receive(&mut node, now, 3, term, Body::Following { sent: at(now) });
             receive(&mut node, now, 3, term, Body::Election);
         }
         seconds_as_leader.push((now - led) / 1000);
@@ -571,6 +572,7 @@ fn draining_leader_keeps_its_lease_until_its_command_has_ended() {
     let request_yield =
         |node: &mut Bully, ms, term| events(&step(node, ms, Input::Requested(Command::Yield { term: Term(term) })));
     assert_eq!(request_yield(&mut node, 3020, 1), [], "no node has asked");
+    receive(&mut node, 3100, 3, 1, Body::Following { sent: at(3010) });
     assert!(events(&receive(&mut node, 3100, 3, 1, Body::Election)).contains(&Event::Handover { term: Term(1) }));
     for now in (3500..30_000).step_by(500) {
         receive(&mut node, now, 1, 1, Body::Following { sent: at(now) });

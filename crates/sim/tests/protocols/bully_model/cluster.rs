@@ -18,6 +18,8 @@ pub(crate) struct Scope {
     pub(crate) nodes: u64,
     pub(crate) quorum: bool,
     pub(crate) sticky: bool,
+    /// Makes only node 1 sticky, and gives it a longer timeout.
+    pub(crate) is_unequal: bool,
     pub(crate) rule: Rule,
     /// Links `(from, to)` on which every message is lost.
     pub(crate) cuts: &'static [(u64, u64)],
@@ -90,6 +92,7 @@ impl Scope {
             nodes,
             quorum: true,
             sticky: false,
+            is_unequal: false,
             rule: Rule::Highest,
             cuts: &[],
             prompt: false,
@@ -104,8 +107,15 @@ impl Scope {
 
     fn node(&self, id: u64) -> ModelNode {
         let others = (1..=self.nodes).filter(|other| *other != id).map(Id);
-        let config =
+        let mut config =
             Config { quorum: self.quorum, sticky: self.sticky, rule: self.rule, ..Config::new(Id(id), others) };
+        if self.is_unequal {
+            config.longest_timeout = 4 * config.timeout;
+            if id == 1 {
+                config.sticky = true;
+                config.timeout = config.longest_timeout;
+            }
+        }
         let mut node = ModelNode::new(config);
         if !self.shrinks_to.is_empty() {
             // All nodes have voted in term 1 an hour ago, so that none resembles a wiped one.

@@ -105,6 +105,12 @@ fn with_quorum_a_term_never_has_two_leaders() {
         },
         Scope { name: "a leader that resigns", budget: Budget { resigns: 1, ..two_terms(4).budget }, ..two_terms(4) },
         Scope {
+            name: "unequal settings, a crash, and a clock that jumps",
+            is_unequal: true,
+            budget: Budget { crashes: 1, hours: 2, resigns: 1, ..two_terms(3).budget },
+            ..two_terms(3)
+        },
+        Scope {
             name: "sticky, by the lowest id",
             sticky: true,
             rule: Rule::Lowest,
@@ -185,6 +191,7 @@ fn parse_scope(bounds: &str) -> Scope {
             "nodes" => scope.nodes = value,
             "quorum" => scope.quorum = value > 0,
             "sticky" => scope.sticky = value > 0,
+            "unequal" => scope.is_unequal = value > 0,
             "lowest" => scope.rule = if value > 0 { Rule::Lowest } else { Rule::Highest },
             "bridge" => scope.cuts = if value > 0 { BRIDGE } else { &[] },
             "prompt" => scope.prompt = value > 0,

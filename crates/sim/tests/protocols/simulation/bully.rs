@@ -39,6 +39,32 @@ fn every_seed_of_bully_simulation_is_safe() {
     );
 }
 
+fn run_unequal_seeds(seeds: impl IntoIterator<Item = u64>) -> Figures {
+    let mut sum = Figures::default();
+    for seed in seeds {
+        let choices = [("quorum", "on".to_owned()), ("times", "unequal".to_owned())].into();
+        let plan = Plan { nodes: cluster_size(seed), choices, ..Plan::default() };
+        sum += run::<Electors>(seed, &plan).unwrap_or_else(|e| panic!("{e} (unequal times, seed {seed})")).figures;
+    }
+    sum
+}
+
+#[test]
+fn chosen_seeds_with_unequal_times_are_safe() {
+    // They find the known bug `bully_waits_own_timeout`.
+    let sum = run_unequal_seeds([0, 1]);
+    assert!(sum.leaders > 2 && sum.commands > 1, "the runs must do something: {sum}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_seed_with_unequal_times_is_safe() {
+    let seeds = seeds();
+    let sum = run_unequal_seeds(0..seeds);
+    println!("{seeds} seeds: {sum}");
+    assert!(sum.leaders > 3 * seeds && sum.commands > 2 * seeds, "the runs must do something: {sum}");
+}
+
 #[test]
 fn simulation_wipes_disks_changes_lists_and_hands_over() {
     let kinds = ["wipe", "members", "handover"].map(Kind::Own);
