@@ -1,5 +1,7 @@
 //! The status of bully-elect.
 
+use std::net::IpAddr;
+
 use serde::{Deserialize, Serialize};
 
 use super::common::{Health, Name, Standing, rows, texts};
@@ -12,6 +14,20 @@ pub struct CommandState {
     pub pid: i32,
     /// The leader's term, which the command uses as a fencing token.
     pub term: u64,
+}
+
+/// How well a node can serve, from the best to the worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Fitness {
+    Healthy,
+    /// Its check fails, or it is a standby.
+    Failing,
+    /// It cannot use the interface of an address.
+    NoCarrier,
+    /// It has neither a command nor an address, or it is stopping.
+    #[default]
+    TieBreaker,
 }
 
 /// The body of `/status`.
@@ -39,11 +55,34 @@ pub struct BullyStatus {
     pub failed_runs: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub check_failure: Option<String>,
+    /// 0.8.0 does not send it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fitness: Option<Fitness>,
+    /// The floating addresses that the node holds now, if it has any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub addresses: Option<Vec<IpAddr>>,
+    /// True if the node leads, holds its addresses, and runs a command that has passed its check.
+    pub serves: bool,
     #[serde(flatten)]
     pub health: Health,
     /// Problems that need an operator's attention even if a leader is known.
     #[serde(deserialize_with = "texts")]
     pub warnings: Vec<String>,
+}
+
+impl BullyStatus {
+    /// Returns the node's fitness as a successor. One failed check counts, because the cause may be the one that has hit the leader.
+    pub fn rank(&self) -> Fitness {
+        let of_old_node = if self.failed_runs.is_some() { Fitness::Healthy } else { Fitness::TieBreaker };
+        let fitness = self.fitness.unwrap_or(of_old_node);
+        if self.check_failure.is_some() { fitness.max(Fitness::Failing) } else { fitness }
+    }
+
+    /// Returns true if the node reaches enough peers to win an election.
+    pub fn can_win(&self) -> bool {
+        let alive = self.peers.iter().filter(|peer| peer.alive == Some(true)).count();
+        !self.quorum || 2 * (alive + 1) > self.peers.len() + 1
+    }
 }
 
 #[derive(Debug, Default, Deserialize, Serialize)]

@@ -4,14 +4,14 @@ use netbelt_client::documents::{Name, NodeEvent, RoleEvent};
 use netbelt_protocols::bully::{Event, Id, Reason, RoleName, Rule, Term};
 use tokio::sync::watch;
 
-use super::status::FailedRuns;
+use super::status::ServiceState;
 use crate::http::monitoring::feed::Feed;
 
-/// Publishes each change of the warning about the command of node `id`.
-pub(crate) async fn publish_warnings(feed: Feed, id: Id, mut failed_runs: watch::Receiver<FailedRuns>) {
+/// Publishes each change of the warning about the service of node `id`.
+pub(crate) async fn publish_warnings(feed: Feed, id: Id, mut service: watch::Receiver<ServiceState>) {
     let mut published = None;
-    while failed_runs.changed().await.is_ok() {
-        let warning = failed_runs.borrow_and_update().warning.clone();
+    while service.changed().await.is_ok() {
+        let warning = service.borrow_and_update().warnings().next();
         if warning != published {
             published.clone_from(&warning);
             feed.publish(id.0, &NodeEvent::Warning { warning });

@@ -8,6 +8,7 @@
 //! | `GET /health`, `GET /readyz` | 200 if a leader is known, otherwise 503 with the reason |
 //! | `GET /livez` | 200 as long as the process responds |
 //! | `GET /metrics` | OpenMetrics |
+//! | `POST /move` | leaves the next election to the node `{"id"}`; a leader hands over |
 //! | `POST /cut` | with `--cut`: ignores peers, see `http::partition` |
 //!
 //! Errors have the body `{"error": ...}`. Cross-origin browser requests are rejected, see `http::access::origin`.
@@ -22,4 +23,4 @@ pub(crate) use events::publish_warnings;
 pub use protocol::{BullyProtocol, PROTOCOL, name_of};
 pub use routes::Api;
 pub(crate) use status::timeout_warning;
-pub use status::{FailedRuns, NodeInfo};
+pub use status::{NodeInfo, ServiceState};

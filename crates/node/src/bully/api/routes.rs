@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
-use netbelt_protocols::bully::Bully;
+use netbelt_protocols::bully::{Bully, Command, Id};
+use serde::Deserialize;
 use serde_json::json as object;
 
 use super::protocol::BullyProtocol;
@@ -13,6 +14,7 @@ use crate::http::access::origin;
 use crate::http::connection::server::AsyncHandler;
 use crate::http::exchange::machine::inspect_with_timeout;
 use crate::http::exchange::memory::Memory;
+use crate::http::exchange::request::from_json;
 use crate::http::monitoring::feed::Feed;
 use crate::http::monitoring::monitor::{self, health_status};
 use crate::http::monitoring::openapi::{self, Document};
@@ -77,6 +79,7 @@ async fn route(node: &BullyApi, document: Document, request: Request<Incoming>) 
             };
             replace::replace(&node.memory, request, node.info.roster.known_peers(), is_alive).await
         }
+        (&Method::POST, "/move") => prefer(node, request).await,
         (&Method::POST, "/cut") if node.info.may_cut => {
             partition::cut(&node.memory, request, |peers| node.info.roster.cut(peers)).await
         }
@@ -84,10 +87,32 @@ async fn route(node: &BullyApi, document: Document, request: Request<Incoming>) 
         (_, "/") => welcome::BULLY.answer(&request, node.info.id, &node.info.addr, None),
         (_, openapi::PATH) => openapi::answer(&request, document),
         (_, "/replace") => Err(Refusal::method("POST", "use POST /replace {\"id\":3}")),
+        (_, "/move") => Err(Refusal::method("POST", "use POST /move {\"id\":3}")),
         (_, "/cut") if node.info.may_cut => Err(Refusal::method("POST", "use POST /cut {\"peers\":[\"ID\"]}")),
         (_, path) if monitor::handles_path(path) || matches!(path, "/leader" | upgrade::PATH) => {
             Err(Refusal::method("GET, HEAD", &format!("use GET {path}")))
         }
         _ => Err(Refusal::new(StatusCode::NOT_FOUND, "not found")),
     }
+}
+
+/// Handles `POST /move`, with which `bully-elect move` names the next leader to each node.
+async fn prefer(node: &BullyApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Move {
+        id: u64,
+    }
+    let (body, _room) = node.memory.body(request.into_body()).await?;
+    let Move { id } = from_json(&body)?;
+    let successor = Id(id);
+    let is_running = move |machine: &Bully| {
+        machine.config().id == successor || machine.peers().any(|peer| peer == (successor, true))
+    };
+    if !inspect_with_timeout(&node.handle, is_running).await? {
+        return Err(Refusal::new(StatusCode::CONFLICT, &format!("node {id} is no running peer of this node")));
+    }
+    let requested = node.handle.request(Command::Prefer { successor }).await;
+    requested.map_err(|stopped| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, &stopped.to_string()))?;
+    Ok(json(StatusCode::OK, &object!({ "id": id })))
 }

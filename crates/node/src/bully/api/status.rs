@@ -1,8 +1,9 @@
 //! Builds the responses to `/status`, `/health`, `/readyz` and `/metrics`.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use netbelt_client::documents::{BullyPeer, BullyStatus, CommandState, Health, Name, Promised, Standing};
+use netbelt_client::documents::{BullyPeer, BullyStatus, CommandState, Fitness, Health, Name, Promised, Standing};
 use netbelt_protocols::bully::{Bully, Id, RoleName};
 use netbelt_wire::time::Time;
 use prometheus_client::registry::Registry;
@@ -34,17 +35,43 @@ pub struct NodeInfo {
     pub disk: Option<DiskMetrics>,
     /// The instant that the state machine treats as time zero.
     pub epoch: Instant,
-    pub failed_runs: watch::Receiver<FailedRuns>,
+    pub service: watch::Receiver<ServiceState>,
 }
 
-/// The failed runs of the command in a row, for the status.
-#[derive(Debug, Default)]
-pub struct FailedRuns {
-    /// `None` on a node without a command.
-    pub count: Option<u64>,
-    pub warning: Option<String>,
-    /// Why the latest check of the command has failed.
+/// The state of the node's command and addresses.
+#[derive(Clone, Debug, Default)]
+pub struct ServiceState {
+    /// The failed runs of the command in a row. `None` on a tie-breaker.
+    pub failed_runs: Option<u64>,
+    /// Set while these make the node a standby.
+    pub standby_warning: Option<String>,
+    /// Why the latest check has failed.
     pub check_failure: Option<String>,
+    /// Leaves out the failed runs.
+    pub fitness: Fitness,
+    /// Why the fitness has dropped.
+    pub health_warning: Option<String>,
+    /// True if the node has a command that does not run, or has not passed its check yet.
+    pub awaits_command: bool,
+    /// The addresses that the node holds now. `None` if it has none to hold.
+    pub addresses: Option<Vec<IpAddr>>,
+    pub is_stopping: bool,
+}
+
+impl ServiceState {
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> + use<> {
+        [self.health_warning.clone(), self.standby_warning.clone()].into_iter().flatten()
+    }
+
+    fn overall_fitness(&self) -> Fitness {
+        if self.is_stopping {
+            Fitness::TieBreaker
+        } else if self.standby_warning.is_some() {
+            self.fitness.max(Fitness::Failing)
+        } else {
+            self.fitness
+        }
+    }
 }
 
 impl Monitored<Bully> for NodeInfo {
@@ -64,8 +91,8 @@ impl Monitored<Bully> for NodeInfo {
                 round_trip_ms: if connected { machine.patience().round_trip(id).map(fractional_ms) } else { None },
             }
         };
-        let failed_runs = self.failed_runs.borrow().count;
-        let check_failure = self.failed_runs.borrow().check_failure.clone();
+        let service = self.service.borrow().clone();
+        let lacks_addresses = service.addresses.as_ref().is_some_and(Vec::is_empty);
         BullyStatus {
             standing: Standing {
                 node_id: Some(Name::Number(self.id.0)),
@@ -84,8 +111,11 @@ impl Monitored<Bully> for NodeInfo {
             grace_ms: ms(config.grace),
             promised: machine.promise().map(|promise| Promised { term: promise.term.0, to: promise.to.0 }),
             command: *self.command.borrow(),
-            failed_runs,
-            check_failure,
+            fitness: Some(service.overall_fitness()),
+            serves: self.is_leader(machine) && !service.awaits_command && !lacks_addresses,
+            failed_runs: service.failed_runs,
+            check_failure: service.check_failure,
+            addresses: service.addresses,
             health: self.health_of(machine, None),
             warnings: self.warnings(machine),
         }
@@ -129,7 +159,7 @@ impl NodeInfo {
             .filter_map(|report| report.trouble)
             .chain(self.roster.key_warning())
             .chain(self.disk.as_ref().and_then(|disk| disk.space()?.warning(0)))
-            .chain(self.failed_runs.borrow().warning.clone())
+            .chain(self.service.borrow().warnings())
             .chain(timeout_warning(machine))
             .chain(vote_warning(machine))
             .collect()
@@ -155,12 +185,24 @@ fn collect_metrics(info: &NodeInfo, machine: &Bully) -> NodeMetrics {
     let reports = info.roster.reports();
     let links_up = reports.values().filter(|report| report.is_connected).count();
     let is_leader = machine.role() == RoleName::Leader;
+    let service = info.service.borrow().clone();
+    let is_unhealthy = matches!(service.overall_fitness(), Fitness::Failing | Fitness::NoCarrier);
     NodeMetrics {
         gauges: vec![
             ("term", "Current term", gauge(machine.term().0)),
             ("is_leader", "1 if this node is the leader, else 0", i64::from(is_leader)),
             ("has_leader", "1 if this node knows the leader, else 0", i64::from(machine.leader().is_some())),
             ("command_runs", "1 while the command runs, else 0", i64::from(info.command.borrow().is_some())),
+            (
+                "addresses",
+                "Floating addresses that this node holds",
+                gauge(service.addresses.map_or(0, |held| held.len() as u64)),
+            ),
+            (
+                "unhealthy",
+                "1 if this node fails its check, lacks a carrier or is a standby, else 0",
+                i64::from(is_unhealthy),
+            ),
             ("links_up", "Peers to which this node is connected", gauge(links_up as u64)),
             ("warnings", "Number of warnings in /status", gauge(info.warnings(machine).len() as u64)),
         ],

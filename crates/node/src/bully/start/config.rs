@@ -7,7 +7,7 @@ use netbelt_client::documents::CommandState;
 use netbelt_protocols::bully::{self, Id, Term};
 use tokio::sync::watch;
 
-use crate::bully::api::FailedRuns;
+use crate::bully::api::ServiceState;
 
 pub struct Config {
     pub machine: bully::Config,
@@ -22,5 +22,5 @@ pub struct Config {
     pub faults: (Duration, f64),
     /// The state of the leader's command, for the status.
     pub command: watch::Receiver<Option<CommandState>>,
-    pub failed_runs: watch::Receiver<FailedRuns>,
+    pub service: watch::Receiver<ServiceState>,
 }

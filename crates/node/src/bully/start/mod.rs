@@ -2,6 +2,7 @@
 
 mod config;
 mod recovery;
+mod timeouts;
 
 use std::collections::BTreeMap;
 use std::future;
@@ -13,6 +14,7 @@ use tokio::time::Instant;
 
 pub use self::config::Config;
 use self::recovery::{Recovered, recover};
+use self::timeouts::Timeouts;
 use crate::bully::api::{Api, BullyProtocol, NodeInfo, Publisher, name_of, publish_warnings, timeout_warning};
 use crate::disk;
 use crate::http::monitoring::feed::Feed;
@@ -20,7 +22,7 @@ use crate::net::advertise::ServerAddress;
 use crate::net::driver::{Driver, Handle};
 use crate::net::fault_injection::FaultyTransport;
 use crate::net::links::Links;
-use crate::peering::roster::Settings;
+use crate::peering::roster::{MAY_DIFFER, Settings};
 use crate::runtime::error::{Error, entropy};
 use crate::runtime::reach::warn_if_unreachable;
 use crate::runtime::site::{Node, Site};
@@ -34,20 +36,19 @@ pub fn start(
     mut on_event: Box<dyn FnMut(Event, Term) + Send>,
     on_stop: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(Node, Handle<Bully>, Instant), Error> {
-    let Recovered { mut machine, writer, memory } = recover(&site, &config)?;
+    let Recovered { mut machine, writer, memory, timeout_file } = recover(&site, &config)?;
     if config.has_fixed_timeout {
         machine.fix_timeouts();
     }
-    let Config { machine: settings, peers, faults: (delay, loss), command, failed_runs, .. } = config;
+    let Config { machine: settings, peers, faults: (delay, loss), command, service, .. } = config;
     let known = memory.as_ref().map(|memory| Arc::clone(&memory.known));
     let (writer, disk) = writer.unzip();
     let links = Links::default();
     let feed = Feed::default();
     let tasks = site.tasks();
     let addrs = peers.iter().map(|(id, addr)| (name_of(*id), addr.clone())).collect();
-    let roster =
+    let mut roster =
         site.roster::<BullyProtocol>(shared_settings(&settings, &peers), addrs, known.clone(), links.clone())?;
-    let roster = Arc::new(roster.with_pings::<Bully>());
     let mut publisher = Publisher::new(feed.clone(), settings.id, settings.rule, machine.term());
     let on_event = move |event: Event| {
         if let (Some(known), Event::Leader { term, .. }) = (&known, event) {
@@ -63,8 +64,14 @@ pub fn start(
     };
     let transport = FaultyTransport::new(links.clone(), delay, loss, entropy()?);
     let (driver, handle) = Driver::new(machine, entropy()?, site.busy_poll, writer, transport, on_event);
+    if let Some(file) = timeout_file {
+        let timeouts = Arc::new(Timeouts::new(file, site.id, settings.timeout, handle.clone()));
+        tasks.spawn(Arc::clone(&timeouts).keep_lowering());
+        roster = roster.with_settings_listener(timeouts);
+    }
+    let roster = Arc::new(roster.with_pings::<Bully>());
     links.measure_for(&handle, settings.heartbeat);
-    tasks.spawn(publish_warnings(feed.clone(), settings.id, failed_runs.clone()));
+    tasks.spawn(publish_warnings(feed.clone(), settings.id, service.clone()));
     tasks.spawn(warn_once(handle.clone(), timeout_warning));
 
     let addr = site.addr.to_string();
@@ -79,7 +86,7 @@ pub fn start(
         command,
         disk,
         epoch,
-        failed_runs,
+        service,
     };
     feed.end_at(site.stop.clone());
     let api = Api::new(handle.clone(), info, feed).with_openapi(site.openapi);
@@ -115,12 +122,12 @@ pub fn start(
     Ok((Box::pin(site.launch(tasks, api, driver, on_stop, halt)), handle, epoch))
 }
 
-/// Returns the settings that must be the same on every node.
+/// Returns the settings that the nodes compare.
 fn shared_settings(config: &bully::Config, peers: &BTreeMap<Id, String>) -> Settings {
     let mut nodes: Vec<_> = peers.keys().chain([&config.id]).collect();
     nodes.sort_unstable();
     let nodes: Vec<_> = nodes.into_iter().map(Id::to_string).collect();
-    Settings(vec![
+    let mut settings = Settings(vec![
         ("nodes", nodes.join(",")),
         ("rule", config.rule.as_str().to_owned()),
         ("quorum", Settings::switch(config.quorum)),
@@ -128,5 +135,9 @@ fn shared_settings(config: &bully::Config, peers: &BTreeMap<Id, String>) -> Sett
         ("heartbeat", Settings::time(config.heartbeat)),
         ("timeout", Settings::time(config.timeout)),
         ("grace", Settings::time(config.grace)),
-    ])
+    ]);
+    if config.quorum {
+        settings.0.push((MAY_DIFFER, "sticky,timeout,grace".to_owned()));
+    }
+    settings
 }

@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use netbelt_os::lock::Mutex;
-use netbelt_protocols::bully::{Bully, Id, Promise, Term, keeps_majority};
+use netbelt_protocols::bully::{self, Bully, Id, Promise, Term, keeps_majority};
 
 use super::config::Config;
+use super::timeouts::TimeoutFile;
 use crate::bully::api::PROTOCOL;
 use crate::identity::data_dir::DataDir;
 use crate::identity::known_peers::{KnownPeers, Membership};
@@ -23,6 +25,8 @@ pub(super) struct Recovered {
     pub(super) machine: Bully,
     pub(super) writer: Option<(Writer<Promise>, DiskMetrics)>,
     pub(super) memory: Option<Memory>,
+    /// `None` unless a peer relies on the votes of this node.
+    pub(super) timeout_file: Option<TimeoutFile>,
 }
 
 /// What the data directory knows about the other nodes.
@@ -36,14 +40,16 @@ pub(super) struct Memory {
 }
 
 pub(super) fn recover(site: &Site, config: &Config) -> Result<Recovered, Error> {
-    let machine = |promise| {
+    let machine = |promise, longest_timeout| {
         let clock = term_clock::now();
-        Bully::recover(config.machine.clone(), promise).map(|machine| machine.with_clock(clock)).map_err(Error::config)
+        let settings = bully::Config { longest_timeout, ..config.machine.clone() };
+        Bully::recover(settings, promise).map(|machine| machine.with_clock(clock)).map_err(Error::config)
     };
     if !config.stores_votes {
         site.log_needless_founding();
-        let machine = if config.machine.quorum { machine(None)?.without_disk() } else { machine(None)? };
-        return Ok(Recovered { machine, writer: None, memory: None });
+        let machine = machine(None, Duration::ZERO)?;
+        let machine = if config.machine.quorum { machine.without_disk() } else { machine };
+        return Ok(Recovered { machine, writer: None, memory: None, timeout_file: None });
     }
     let peers = config.peers.iter().map(|(id, addr)| (id.to_string(), addr.clone()));
     let members: BTreeMap<_, _> = peers.chain([(site.id.to_string(), site.addr.to_string())]).collect();
@@ -89,12 +95,15 @@ pub(super) fn recover(site: &Site, config: &Config) -> Result<Recovered, Error> 
         }
         writer::write_now(&mut log, promise.insert(Promise { term: config.first_term, to: config.machine.id }))?;
     }
+    let timeout_file =
+        if config.peers.is_empty() { None } else { Some(TimeoutFile::open(dir.path(), config.machine.timeout)?) };
+    let machine = machine(promise, timeout_file.as_ref().map_or_default(TimeoutFile::longest))?;
     let dir = Arc::new(Mutex::new(dir));
     let writer = start_writer(log, Some(&known), RECORDS, Arc::clone(&dir))?;
     let peers = config.machine.peers.clone();
     let term = newest.max(config.first_term);
     let memory = Memory { known: Arc::new(known), dir, peers, changed_list, term };
-    Ok(Recovered { machine: machine(promise)?, writer: Some(writer), memory: Some(memory) })
+    Ok(Recovered { machine, writer: Some(writer), memory: Some(memory), timeout_file })
 }
 
 impl Memory {

@@ -42,6 +42,7 @@ pub use self::protocol::RosterProtocol;
 pub use self::reports::{NameLookup, PeerReport};
 use self::settings::NAMES;
 pub use self::settings::{CHANGES, MAJORITY, Settings};
+pub(crate) use self::settings::{MAY_DIFFER, SettingsListener};
 use super::dial_outcome::{DUPLICATE, DialOutcome, UNKNOWN_NODE, rejection_in};
 use super::handshake::{self, Handshake};
 use super::hello::hello_in;
@@ -71,6 +72,7 @@ const CLUSTER: HeaderName = HeaderName::from_static("netbelt-belongs-to");
 pub struct Roster<S: RosterProtocol> {
     id: NodeId,
     settings: Settings,
+    settings_listener: Option<Arc<dyn SettingsListener>>,
     boot: RandomId,
     /// Identities of the known peers. `None` if this node has no data directory.
     known: Option<Arc<KnownPeers>>,
@@ -152,6 +154,7 @@ impl<S: RosterProtocol> Roster<S> {
         Self {
             id,
             settings,
+            settings_listener: None,
             boot,
             known,
             cluster: None,
@@ -171,6 +174,10 @@ impl<S: RosterProtocol> Roster<S> {
 
     pub(crate) fn with_keyring(self, keyring: Option<Arc<Keyring>>) -> Self {
         Self { keyring, ..self }
+    }
+
+    pub(crate) fn with_settings_listener(self, listener: Arc<dyn SettingsListener>) -> Self {
+        Self { settings_listener: Some(listener), ..self }
     }
 
     pub(crate) fn key_warning(&self) -> Option<String> {
@@ -658,6 +665,10 @@ impl<S: RosterProtocol> Admission for Roster<S> {
         };
         if !self.view.borrow().has_started {
             return Err(not_started(own));
+        }
+        if let Some(listener) = &self.settings_listener {
+            let taken = listener.on_peer(from, &settings::parse(&intro.settings));
+            taken.map_err(|why| Box::new(error(StatusCode::SERVICE_UNAVAILABLE, &why)))?;
         }
         self.adopt_cluster_id(intro.cluster);
         self.introduce(&mut own);
