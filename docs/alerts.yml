@@ -85,3 +85,8 @@ groups:
         for: 5m
         annotations:
           summary: /status lists warnings, such as an absent peer or a command that keeps failing.
+      - alert: BullyUnhealthy
+        expr: netbelt_bully_unhealthy == 1
+        for: 1m
+        annotations:
+          summary: The node fails its check, lacks a carrier or is a standby, so it is no successor for the leader.

@@ -1,4 +1,4 @@
-//! One run of a shell command that tests whether a guarded command works.
+//! One run of a shell command that tests whether a service works.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -43,7 +43,7 @@ impl Drop for Group {
 }
 
 impl Check {
-    pub(super) fn start(script: &OsStr, variables: impl Iterator<Item = (&'static str, OsString)>) -> io::Result<Self> {
+    pub(crate) fn start(script: &OsStr, variables: impl Iterator<Item = (&'static str, OsString)>) -> io::Result<Self> {
         let (stderr, its_end) = io::pipe()?;
         let mut shell = Command::new("sh");
         shell.arg("-c").arg(script).envs(variables).process_group(0);

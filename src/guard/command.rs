@@ -211,12 +211,15 @@ impl GuardedCommand {
 
     /// Starts a check of the command. It has the command's variables, and the guard ends it with the command.
     pub(crate) fn check(&self, script: &OsStr) -> io::Result<Check> {
+        // This process adopts the daemons of earlier checks, such as the watcher of BusyBox's `timeout`.
+        os::reap_all_but(Pid::from_child(&self.guard));
         let mark = (family::MARKS, family::marks_with(&self.family.mark));
         Check::start(script, self.spec.variables.iter().map(|(name, value)| (*name, value.into())).chain([mark]))
     }
 
-    /// Sends SIGTERM to all processes of the command. No SIGKILL follows while the lease is renewed.
-    pub(crate) fn ask_to_exit(&mut self) {
+    /// Sends `signal` to all processes of the command. No SIGKILL follows while the lease is renewed.
+    pub(crate) fn ask_to_exit(&mut self, signal: Signal) {
+        self.family.stop_signal = Some(signal);
         self.family.ask_to_exit();
         self.family.sweep(Instant::now());
     }
@@ -275,6 +278,9 @@ impl GuardedCommand {
     pub(crate) async fn terminate(mut self) -> Option<CommandExit> {
         let kill_at = Moment::min(self.lease_end, Moment::now()) + self.spec.kill_after;
         let kill_at = kill_at.instant().unwrap_or_else(Instant::now);
+        if self.family.stop_signal.take().is_some_and(|signal| signal != Signal::TERM) {
+            self.family.signalled.clear();
+        }
         // If this process was paused, the guard may have reaped the command long ago.
         while !os::has_list() && self.read_report(Instant::now() + GROUP_PAUSE).await.is_some() {}
         self.family.terminate(kill_at).await;

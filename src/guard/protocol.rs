@@ -65,7 +65,7 @@ impl Moment {
     }
 
     /// Converts to an `Instant`, which can be slightly later than `self`. Returns `None` for `NEVER`.
-    pub(super) fn instant(self) -> Option<Instant> {
+    pub(crate) fn instant(self) -> Option<Instant> {
         if self == Self::NEVER {
             return None;
         }

@@ -7,7 +7,7 @@ use clap::{Arg, Command};
 
 /// The options that `-h` shows, in this order, for each command that has too many for one screen. `--json` follows them.
 const USUAL_OPTIONS: [(&str, &str); 21] = [
-    ("bully-elect", "id listen peer restart check key-file"),
+    ("bully-elect", "id listen peer address restart check key-file"),
     ("dht-get", "bootstrap out public trace timeout"),
     ("dht-put", "bootstrap public immutable key timeout"),
     ("netbelt cluster", "kind dir"),

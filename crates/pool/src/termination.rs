@@ -42,6 +42,8 @@ pub struct Family {
     /// The processes outside the group that have had their SIGTERM.
     pub signalled: HashSet<Pid>,
     pub is_killed: bool,
+    /// Takes the place of SIGTERM.
+    pub stop_signal: Option<Signal>,
 }
 
 impl Family {
@@ -88,7 +90,7 @@ impl Family {
             // The signal makes orphans, whose origin is then unknown.
             self.seen = family::recent_processes().map_or_default(|all| self.members(&all));
         }
-        self.signal_group(Signal::TERM);
+        self.signal_group(self.stop_signal.unwrap_or(Signal::TERM));
         self.signal_group(Signal::CONT); // a stopped process cannot handle SIGTERM
     }
 
@@ -109,7 +111,7 @@ impl Family {
             if self.is_killed {
                 process.signal(Signal::KILL);
             } else if !self.is_in_group(process) && self.signalled.insert(process.pid()) {
-                process.signal(Signal::TERM);
+                process.signal(self.stop_signal.unwrap_or(Signal::TERM));
                 process.signal(Signal::CONT);
             }
         }

@@ -1,6 +1,7 @@
-//! Runs `--check` beside the command, and decides when the command has failed it.
+//! Runs `--check`, and counts its results.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::io;
 use std::num::NonZeroU32;
 use std::pin::Pin;
 use std::time::Duration;
@@ -8,12 +9,13 @@ use std::time::Duration;
 use netbelt_cli::args;
 use tokio::time::Instant;
 
-use crate::guard::command::GuardedCommand;
+use crate::guard::check::Check;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct CheckOptions {
-    /// Shell command that tests CMD on the leader. If it keeps failing, CMD ends within --grace, and another node takes over
-    #[arg(long, value_name = "COMMAND", requires = "command", value_parser = script)]
+    /// Shell command that tests the service: on the leader if there is a CMD, and otherwise on every node. If it keeps failing, another
+    /// node takes over
+    #[arg(long, value_name = "COMMAND", requires = "service", value_parser = script)]
     check: Option<OsString>,
     /// Time between the starts of two checks
     #[arg(long, value_name = "DURATION", default_value = "2s", requires = "check", value_parser = args::duration)]
@@ -21,11 +23,11 @@ pub(super) struct CheckOptions {
     /// Time after which a check is killed, and counts as failed
     #[arg(long, value_name = "DURATION", default_value = "2s", requires = "check", value_parser = args::duration)]
     check_timeout: Duration,
-    /// Number of failed checks in a row that ends CMD
+    /// Number of failed checks in a row after which the service has failed
     #[arg(long, value_name = "N", default_value = "3", requires = "check")]
     check_failures: NonZeroU32,
     /// Time after the start of CMD in which failed checks do not count. The first successful check ends it
-    #[arg(long, value_name = "DURATION", default_value = "30s", requires = "check", value_parser = args::duration_or_zero)]
+    #[arg(long, value_name = "DURATION", default_value = "30s", requires_all = ["check", "command"], value_parser = args::duration_or_zero)]
     check_start_period: Duration,
 }
 
@@ -48,20 +50,34 @@ pub(super) enum Verdict {
 
 type RunningCheck = Pin<Box<dyn Future<Output = Result<(), String>> + Send>>;
 
-/// The checks of one run of the command. Dropping it kills a running check.
+/// The checks of one run of a service. Dropping it kills a running check.
 pub(super) struct Checks {
     options: CheckOptions,
     started_at: Instant,
     /// The start of the latest check, or of the command.
     checked_at: Instant,
+    next_at: Instant,
     running: Option<RunningCheck>,
     has_passed: bool,
     failures: u32,
 }
 
 impl Checks {
-    pub(super) const fn new(options: CheckOptions, now: Instant) -> Self {
-        Self { options, started_at: now, checked_at: now, running: None, has_passed: false, failures: 0 }
+    /// For a command that starts `now`.
+    pub(super) fn new(options: CheckOptions, now: Instant) -> Self {
+        let next_at = now + options.check_interval;
+        Self { options, started_at: now, checked_at: now, next_at, running: None, has_passed: false, failures: 0 }
+    }
+
+    /// For a service that runs without this node: it has no start period, and its first check is due at once.
+    pub(super) fn of_running_service(options: CheckOptions) -> Self {
+        let options = CheckOptions { check_start_period: Duration::ZERO, ..options };
+        Self { next_at: Instant::now(), ..Self::new(options, Instant::now()) }
+    }
+
+    /// Returns true if there is no `--check`, or if one has passed.
+    pub(super) const fn has_passed(&self) -> bool {
+        self.options.check.is_none() || self.has_passed
     }
 
     /// Returns true if there is no `--check`, or if the latest check has passed.
@@ -79,15 +95,16 @@ impl Checks {
         if self.options.check.is_none() {
             return std::future::pending().await;
         }
-        tokio::time::sleep(self.options.check_interval.saturating_sub(self.checked_at.elapsed())).await;
+        tokio::time::sleep_until(self.next_at).await;
         None
     }
 
-    pub(super) fn start(&mut self, command: &GuardedCommand) {
+    pub(super) fn start(&mut self, spawn: impl FnOnce(&OsStr) -> io::Result<Check>) {
         let Some(script) = &self.options.check else { return };
-        let check = command.check(script);
+        let check = spawn(script);
         let limit = self.options.check_timeout;
         self.checked_at = Instant::now();
+        self.next_at = self.checked_at + self.options.check_interval;
         self.running =
             Some(Box::pin(
                 async move { check.map_err(|error| format!("cannot run sh: {error}"))?.passes(limit).await },

@@ -5,46 +5,38 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::time::Duration;
 
-use netbelt_node::bully::api::FailedRuns;
+use netbelt_node::bully::api::ServiceState;
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
-use tokio::time::Instant;
 
 /// A run of this length clears the count. It is long enough for a service that gives up after a connection timeout.
 pub(super) const HEALTHY_RUN_TIME: Duration = Duration::from_mins(1);
 /// The length of this sparse file is the count. It needs no data block, because a full disk may be the cause of the failures.
 const FILE: &str = "failed-runs";
-/// The name of a second sparse file continues with a hash of the command, and its length is the number of pardons. 0.4.0 writes none.
+/// The name of a second file continues with a hash of the command. 0.4.0 writes none.
 const COMMAND_PREFIX: &str = "failed-command-";
-/// A pardon was futile if a run fails within this time, which covers a takeover and one run.
-const PROBATION: Duration = Duration::from_secs(90);
 
 /// The number of failed runs in a row.
 pub(super) struct Failures {
     count: u64,
     limit: u64,
-    /// The number of [pardons](super::pardon) since the last healthy run or passed probation.
-    pardons: u64,
-    pardoned_at: Option<Instant>,
     /// True if a failed check, and not the count, has made this node a standby.
     is_ended_by_check: bool,
     command_file: String,
-    status: watch::Sender<FailedRuns>,
+    status: watch::Sender<ServiceState>,
 }
 
 impl Failures {
-    pub(super) fn new(command: &[OsString], restarts: bool) -> Self {
+    pub(super) fn new(command: &[OsString], restarts: bool, status: watch::Sender<ServiceState>) -> Self {
         let hash = Sha256::digest(command.join("\0".as_ref()).as_encoded_bytes());
         let hash = u64::from_be_bytes(*hash.first_chunk().expect("a SHA-256 hash has 32 bytes"));
         Self {
             count: 0,
-            // Without `--restart`, each further attempt interrupts the command of a healthy node.
+            // Without `--restart`, each attempt takes a restart of the node.
             limit: if restarts { 3 } else { 2 },
-            pardons: 0,
-            pardoned_at: None,
             is_ended_by_check: false,
             command_file: format!("{COMMAND_PREFIX}{hash:016x}"),
-            status: watch::Sender::default(),
+            status,
         }
     }
 
@@ -54,7 +46,8 @@ impl Failures {
             let path = dir.join(name);
             fs::metadata(&path).and_then(|file| fs::remove_file(&path).map(|()| file.len())).unwrap_or(0)
         };
-        (self.count, self.pardons) = (take(FILE), take(&self.command_file));
+        self.count = take(FILE);
+        take(&self.command_file);
         let names =
             fs::read_dir(dir).into_iter().flatten().filter_map(|file| file.ok()?.file_name().into_string().ok());
         for other_command in names.filter(|name| name.starts_with(COMMAND_PREFIX)) {
@@ -69,20 +62,16 @@ impl Failures {
         let store = || {
             fs::create_dir_all(dir)?;
             File::create(dir.join(FILE))?.set_len(self.count)?;
-            File::create(dir.join(&self.command_file))?.set_len(self.pardons)
+            File::create(dir.join(&self.command_file)).map(drop)
         };
         if self.count > 0
             && let Err(error) = store()
         {
             tracing::warn!(
-                "cannot record the failure of the command in {}: {error}. Choose a writable --data-dir, or this node takes over at each start",
+                "cannot record the failure of the command in {}: {error}. Choose a writable --data-dir, or this node tries again at each start",
                 dir.display()
             );
         }
-    }
-
-    pub(super) fn subscribe(&self) -> watch::Receiver<FailedRuns> {
-        self.status.subscribe()
     }
 
     pub(super) const fn keeps_failing(&self) -> bool {
@@ -93,30 +82,18 @@ impl Failures {
         self.count > 0
     }
 
-    pub(super) const fn pardons(&self) -> u64 {
-        self.pardons
-    }
-
     pub(super) fn set_check_failure(&self, why: Option<String>) {
         self.status.send_modify(|status| status.check_failure = why);
     }
 
     /// Makes this node a standby at once, because the command has failed its check.
-    pub(super) fn add_failed_check(&mut self, now: Instant) {
-        self.end_probation(now);
+    pub(super) fn add_failed_check(&mut self) {
         self.count = self.limit.max(self.count + 1);
         self.is_ended_by_check = true;
         self.publish();
     }
 
-    fn end_probation(&mut self, now: Instant) {
-        if self.pardoned_at.take().is_some_and(|at| now - at > PROBATION) {
-            self.pardons = 0;
-        }
-    }
-
-    pub(super) fn add(&mut self, now: Instant) {
-        self.end_probation(now);
+    pub(super) fn add(&mut self) {
         self.count += 1;
         self.is_ended_by_check = false;
         self.publish();
@@ -124,17 +101,14 @@ impl Failures {
 
     pub(super) fn clear(&mut self) {
         self.count = 0;
-        self.pardons = 0;
         self.publish();
     }
 
-    pub(super) fn pardon(&mut self, now: Instant) {
+    pub(super) fn pardon(&mut self) {
         tracing::info!(
             "cleared the failed runs of this node: the command failed on a peer too, and works on the leader"
         );
         self.count = 0;
-        self.pardons += 1;
-        self.pardoned_at = Some(now);
         self.set_check_failure(None);
         self.publish();
     }
@@ -152,8 +126,8 @@ impl Failures {
         });
         let warning = warning.inspect(|warning| tracing::warn!("{warning}"));
         self.status.send_modify(|status| {
-            status.count = Some(self.count);
-            status.warning = warning;
+            status.failed_runs = Some(self.count);
+            status.standby_warning = warning;
         });
     }
 }
@@ -162,29 +136,24 @@ impl Failures {
 mod tests {
     use super::*;
 
-    /// Returns the count and the pardons with which `next` starts, after `sh a b` has failed this long after a pardon.
-    fn restarted(fails_after: Duration, next: &[&str]) -> (u64, u64) {
-        let failures_of = |words: &[&str]| Failures::new(&words.iter().map(Into::into).collect::<Vec<_>>(), false);
+    /// Returns the count with which `next` starts, after `sh a b` has failed.
+    fn restarted(next: &[&str]) -> u64 {
+        let failures_of = |words: &[&str]| {
+            Failures::new(&words.iter().map(Into::into).collect::<Vec<_>>(), false, watch::Sender::default())
+        };
         let dir = tempfile::tempdir().unwrap();
-        let now = Instant::now();
         let mut before = failures_of(&["sh", "a", "b"]);
-        before.pardon(now);
-        before.add(now + fails_after);
+        before.add();
         before.store_in(dir.path());
         let mut after = failures_of(next);
         after.take_from(dir.path());
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
-        (after.count, after.pardons)
+        after.count
     }
 
     #[test]
     fn stored_failures_count_only_for_same_command() {
-        assert_eq!(restarted(Duration::ZERO, &["sh", "a", "b"]), (1, 1));
-        assert_eq!(restarted(Duration::ZERO, &["sh", "a b"]), (0, 0));
-    }
-
-    #[test]
-    fn failure_after_probation_does_not_delay_next_pardon() {
-        assert_eq!(restarted(2 * PROBATION, &["sh", "a", "b"]), (1, 0));
+        assert_eq!(restarted(&["sh", "a", "b"]), 1);
+        assert_eq!(restarted(&["sh", "a b"]), 0);
     }
 }

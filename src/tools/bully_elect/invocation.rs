@@ -4,7 +4,7 @@ use clap::Subcommand;
 use netbelt_cli::{Common, Failure, Output, Tool};
 
 use super::args::{Args, NAME};
-use super::{serve, status};
+use super::{handover, serve, status};
 use crate::guard::watchdog::{GUARD, LAUNCH};
 use crate::tools::guard::{self, GuardOptions, LaunchOptions};
 use crate::tools::invocation::node_invocation;
@@ -17,6 +17,7 @@ enum Action {
     #[command(after_help = status::EXAMPLES)]
     Status(status_table::Options),
     Wait(status::WaitOptions),
+    Move(handover::MoveOptions),
     #[command(after_help = keygen::examples(NAME))]
     Keygen(keygen::Options),
     #[command(name = GUARD, hide = true)]
@@ -48,6 +49,7 @@ impl Tool for Invocation {
             Action::Keygen(options) => keygen::run(&options, output),
             Action::Status(options) => status::TABLE.print(NAME, &options, output).await,
             Action::Wait(options) => status::wait(&options, output).await,
+            Action::Move(options) => handover::run(&options, output).await,
             Action::Guard(options) => guard::run(NAME, options).await,
             Action::Launch(options) => Err(guard::launch(&options)),
         }

@@ -1,4 +1,6 @@
-//! Prints the events of the election and of the command, as text or as JSON.
+//! Prints the events of the election, the command and the addresses, as text or as JSON.
+
+use std::net::IpAddr;
 
 use netbelt_cli::events::Events;
 use netbelt_cli::{Failure, Output};
@@ -6,12 +8,42 @@ use netbelt_client::documents::stamped;
 use netbelt_protocols::bully::{Event, Id, Rule, Term};
 use serde_json::{Value, json};
 
-use super::supervisor::{EndedBy, Report};
 use crate::guard::protocol::CommandExit;
+
+/// A change of the command.
+#[derive(Clone, Debug)]
+pub(super) enum Report {
+    Started {
+        pid: i32,
+    },
+    /// A planned handover has begun.
+    Stopping,
+    CheckFailed {
+        why: String,
+        in_a_row: u32,
+    },
+    Ended {
+        exit: Option<CommandExit>,
+        by: EndedBy,
+    },
+}
+
+/// The process that caused a command to exit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum EndedBy {
+    /// The command exited by itself.
+    Itself,
+    /// The node terminated the command, for example because the node lost its leadership or is shutting down.
+    Elector,
+    /// The guard process (a watchdog) terminated the command, because the leader's lease was not renewed in time.
+    Guard,
+    /// The node terminated the command, because it failed its check.
+    Check,
+}
 
 /// Prints events without blocking on a slow reader. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(super) struct Reporter {
+pub(crate) struct Reporter {
     pub(super) events: Events,
     json: bool,
     id: Id,
@@ -92,6 +124,20 @@ impl Reporter {
         };
         let json = json!({ "event": "command_ended", "term": term, "exit": code, "signal": signal, "by": cause });
         self.print(json, || format!("command ended by {who}, term {term}: {how}"));
+    }
+
+    pub(super) fn address(&self, ip: IpAddr, interface: &str, is_held: bool) {
+        let (event, verb) = if is_held { ("address_added", "added to") } else { ("address_removed", "removed from") };
+        let json = json!({ "event": event, "address": ip, "interface": interface });
+        self.print(json, || format!("address {ip} {verb} {interface}"));
+    }
+
+    pub(super) fn unhealthy(&self, why: &str) {
+        self.print(json!({ "event": "unhealthy", "message": why }), || format!("node {} is unhealthy: {why}", self.id));
+    }
+
+    pub(super) fn healthy(&self) {
+        self.print(json!({ "event": "healthy" }), || format!("node {} is healthy again", self.id));
     }
 
     fn print(&self, json: Value, text: impl FnOnce() -> String) {

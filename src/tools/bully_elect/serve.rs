@@ -1,17 +1,23 @@
 //! Runs a `bully-elect` node and its command.
 
-use netbelt_cli::{Failure, Kind, Output, ready, signals};
-use netbelt_node::bully::api::name_of;
+use netbelt_cli::{Failure, Kind, OrLocal, Output, ready, signals};
+use netbelt_client::documents::{BullyStatus, Fitness};
+use netbelt_node::bully::api::{ServiceState, name_of};
 use netbelt_node::bully::start;
 use netbelt_node::bully::start::Config;
 use netbelt_node::runtime::{Error, Site};
-use netbelt_protocols::bully::{Event, Term};
+use netbelt_protocols::bully::{self, Event, Term};
 use netbelt_wire::defaults::DRAIN;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
+use super::address::{Holder, HolderContext, Placement};
 use super::args::{Args, NAME};
+use super::deference::defer_to_fitter_peers;
 use super::failures::Failures;
+use super::health::Health;
+use super::lease;
+use super::peers::Peers;
 use super::report::Reporter;
 use super::standby::Standby;
 use super::supervisor::{Supervisor, SupervisorContext};
@@ -30,6 +36,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     if let Some(program) = args.command.first() {
         check_program(program)?; // a node that cannot run the command must not be elected
     }
+    let placement = if args.addresses.is_empty() { None } else { Some(Placement::find(&args.addresses)?) };
     let listen = Listen {
         tool: NAME,
         listen: args.listen.as_deref(),
@@ -46,7 +53,8 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         ))
     };
     let site = listen.site((Some(name_of(args.id)), args.data_dir()), "PEER_IDS", &stop, refuse_exposed).await?;
-    let Args { moved, peers_have_no_data, grace, .. } = args;
+    let Args { moved, peers_have_no_data, .. } = args;
+    let grace = args.config().grace;
     let addr = site.addr;
     let mut site = Site { moved, peers_have_no_data, may_cut: args.cut, stop: shutdown.clone(), ..site };
     args.security.apply(&mut site)?;
@@ -56,23 +64,23 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
 
     let (to_supervisor, events) = mpsc::unbounded_channel();
     let (command_state, command) = watch::channel(None);
-    let peers = args.others().map(|(id, addr)| (id, addr.to_owned())).collect();
-    let mut failures = Failures::new(&args.command, args.restart);
+    let service = watch::Sender::new(initial_state(&args));
+    let health = placement.is_some().then(|| Health::new(&args, service.clone(), reporter.clone()));
+    let mut failures = Failures::new(&args.command, args.restart, service.clone());
     if !args.command.is_empty() {
         failures.take_from(&args.data_dir());
     }
     let config = Config {
-        machine: args.config(),
-        has_fixed_timeout: args.timeout.is_some(),
-        peers,
+        machine: bully::Config { may_take_over: !failures.has_failed(), ..args.config() },
+        has_fixed_timeout: args.times.has_fixed_timeout(),
+        peers: args.others().map(|(id, addr)| (id, addr.to_owned())).collect(),
         stores_votes: args.stores_votes(),
         first_term: Term(args.first_term.unwrap_or(0)),
         faults: (args.delay, args.loss),
         command,
-        failed_runs: failures.subscribe(),
+        service: service.subscribe(),
     };
-    let standby = Standby::new(&config.machine, config.peers.clone(), site.keyring.as_ref());
-    let has_classic_peer = standby.has_classic_peer();
+    let peers = Peers::new(&args, site.keyring.as_ref());
     let printer = reporter.clone();
     let on_event = Box::new(move |event: Event, last_term: Term| {
         printer.event(&event, last_term);
@@ -87,12 +95,36 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         }
     };
     let (node, handle, epoch) = start::start(site, config, on_event, on_stop).map_err(failure)?;
+    let lease = lease::watch(handle.clone(), epoch);
+    let mut holder = None;
+    if let Some((placement, health)) = placement.zip(health) {
+        let (link_fault, link) = watch::channel(None);
+        let context = HolderContext {
+            lease: lease.clone(),
+            grace,
+            service: service.clone(),
+            link_fault,
+            reporter: reporter.clone(),
+        };
+        holder = Some(Holder::start(placement, context).or_local(|| "cannot start the thread for the addresses")?);
+        tokio::spawn(health.run(link));
+    }
     ready::announce_node(output, NAME, args.id.0, addr, None, args.ready_file.as_deref())?;
 
-    let printer = reporter.clone();
-    let report = Box::new(move |term, report| printer.command(term, report));
-    let context = SupervisorContext { handle, epoch, events, report, command_state, stop, failed: shutdown.clone() };
-    let supervisor = Supervisor::new(&args, failures, standby, context);
+    tokio::spawn(defer_to_fitter_peers(handle.clone(), peers.clone(), service.subscribe()));
+    let failed = shutdown.clone();
+    let context = SupervisorContext {
+        handle,
+        lease,
+        events,
+        reporter: reporter.clone(),
+        holder,
+        service,
+        command_state,
+        stop,
+        failed,
+    };
+    let supervisor = Supervisor::new(&args, failures, Standby::new(&args, peers.clone()), context);
     let (exit_sender, mut exit) = oneshot::channel();
     tokio::spawn(async move {
         let _ = exit_sender.send(supervisor.run().await); // the receiver is read after the shutdown
@@ -105,10 +137,8 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     }
     reporter.events.finish().await;
     match result {
-        Err(error @ Error::Refused { .. }) if !args.no_quorum && has_classic_peer.await => {
-            return Err(failure(error).remedy(
-                ". A peer runs without a quorum: stop all nodes before you start them with one, or pass --no-quorum to this node",
-            ));
+        Err(error @ Error::Refused { .. }) => {
+            return Err(failure(error).remedy(remedy_for_refusal(&args, &peers).await));
         }
         result => result.map_err(failure)?,
     }
@@ -117,6 +147,32 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         failures.store_in(&args.data_dir());
     }
     if code == 0 { Ok(()) } else { Err(Failure::new(Kind::Command { code }, "")) }
+}
+
+fn initial_state(args: &Args) -> ServiceState {
+    ServiceState {
+        failed_runs: args.has_service().then_some(0),
+        fitness: if args.has_service() { Fitness::Healthy } else { Fitness::TieBreaker },
+        awaits_command: !args.command.is_empty(),
+        addresses: (!args.addresses.is_empty()).then(Vec::new),
+        ..ServiceState::default()
+    }
+}
+
+/// Returns the step for a node whose defaults differ from those of an older peer.
+async fn remedy_for_refusal(args: &Args, peers: &Peers) -> &'static str {
+    let config = args.config();
+    if config.quorum && peers.any(peers.ids(), |peer| peer.is_some_and(|peer| !peer.quorum)).await {
+        return ". A peer runs without a quorum: stop all nodes before you start them with one, or pass --no-quorum to this node";
+    }
+    let own = (config.sticky, config.timeout.as_millis(), config.grace.as_millis());
+    let is_older = |peer: BullyStatus| {
+        peer.fitness.is_none() && (peer.sticky, peer.timeout_ms.into(), peer.grace_ms.into()) != own
+    };
+    if peers.any(peers.ids(), |peer| peer.is_some_and(is_older)).await {
+        return ". A peer runs an older release, whose defaults are --takeover, --timeout 1500ms and --grace 500ms: pass its settings until all nodes are upgraded";
+    }
+    ""
 }
 
 fn failure(error: Error) -> Failure {

@@ -1,4 +1,4 @@
-//! Starts the user's command when this node becomes the leader, and terminates the command when the leadership ends.
+//! Adds the addresses and starts the command when this node becomes the leader, and ends both when the leadership ends.
 //!
 //! Without a quorum, the election does not wait for the previous leader's command to exit. That command has a grace period in which to
 //! exit. A new leader therefore waits for the grace period, plus a margin for clock drift, before it starts its own command.
@@ -13,17 +13,22 @@ use std::time::Duration;
 use netbelt_base::backoff::Backoff;
 use netbelt_base::helpers::or_never;
 use netbelt_client::documents::CommandState;
+use netbelt_node::bully::api::ServiceState;
 use netbelt_node::net::driver::{Handle, Stopped};
 use netbelt_protocols::bully::{Bully, Command, Event, Id, RoleName, Term};
 use netbelt_wire::defaults::DRAIN;
+use rustix::process::Signal;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::address::Holder;
 use super::args::Args;
 use super::check::{CheckOptions, Checks, Verdict};
 use super::failures::{Failures, HEALTHY_RUN_TIME};
 use super::guard::command_spec;
+use super::lease::Lease;
+use super::report::{EndedBy, Report, Reporter};
 use super::standby::Standby;
 use crate::guard::command::{CommandSpec, End, GuardedCommand, adopt_orphans};
 use crate::guard::protocol::{CommandExit, Moment};
@@ -36,7 +41,10 @@ const STABLE_RUN_TIME: Duration = Duration::from_secs(10);
 /// Interval at which a handover looks for processes that outlive the command's own process.
 const SURVIVOR_POLL: Duration = Duration::from_millis(40);
 
-/// Runs the command while this node is the leader.
+/// The exit code of a command that has exited with 0 before it passed its check.
+const UNCHECKED_EXIT: u8 = 1;
+
+/// Holds the addresses and runs the command while this node is the leader.
 pub(super) struct Supervisor {
     id: Id,
     spec: Option<CommandSpec>,
@@ -47,45 +55,12 @@ pub(super) struct Supervisor {
     handover_timeout: Duration,
     /// Time that the command has to exit in a planned handover.
     stop_timeout: Duration,
+    stop_signal: Signal,
     check: CheckOptions,
-    lease: watch::Receiver<Lease>,
     failures: Failures,
     standby: Standby,
     node: SupervisorContext,
 }
-
-#[derive(Clone, Debug)]
-pub(super) enum Report {
-    Started {
-        pid: i32,
-    },
-    /// A planned handover has begun.
-    Stopping,
-    CheckFailed {
-        why: String,
-        in_a_row: u32,
-    },
-    Ended {
-        exit: Option<CommandExit>,
-        by: EndedBy,
-    },
-}
-
-/// The process that caused a command to exit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum EndedBy {
-    /// The command exited by itself.
-    Itself,
-    /// The node terminated the command, for example because the node lost its leadership or is shutting down.
-    Elector,
-    /// The guard process (a watchdog) terminated the command, because the leader's lease was not renewed in time.
-    Guard,
-    /// The node terminated the command, because it failed its check.
-    Check,
-}
-
-/// The term of this leader and the time at which its lease ends. `None` if this node is not the leader.
-type Lease = Option<(Term, Moment)>;
 
 /// The reason why a command ended or was not started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,7 +71,9 @@ enum EndReason {
     NewTerm(Term),
     Command(End),
     FailedCheck,
-    /// A higher-ranked node waits to take over.
+    /// The command has exited with 0 before it passed its check.
+    Unchecked,
+    /// Another node waits to take over.
     Handover,
     /// The node is shutting down.
     Stopped,
@@ -121,11 +98,12 @@ impl Restarts {
 /// The handles and channels that connect the supervisor to its node.
 pub(super) struct SupervisorContext {
     pub(super) handle: Handle<Bully>,
-    /// The instant at which the state machine's clock was zero.
-    pub(super) epoch: Instant,
+    pub(super) lease: watch::Receiver<Lease>,
     pub(super) events: mpsc::UnboundedReceiver<Event>,
-    /// Receives the term and each change of the command. `Ended` follows the exit of all its descendants.
-    pub(super) report: Box<dyn Fn(u64, Report) + Send + Sync>,
+    /// `Report::Ended` follows the exit of all descendants of the command.
+    pub(super) reporter: Reporter,
+    pub(super) holder: Option<Holder>,
+    pub(super) service: watch::Sender<ServiceState>,
     /// Publishes the state of the running command to the HTTP API.
     pub(super) command_state: watch::Sender<Option<CommandState>>,
     /// Cancelled by a stop signal, and together with `failed`.
@@ -134,41 +112,12 @@ pub(super) struct SupervisorContext {
     pub(super) failed: CancellationToken,
 }
 
-impl SupervisorContext {
-    /// Returns `None` if the node stops. Cancel safe.
-    async fn next_event(&mut self) -> Option<Event> {
-        let event = self.stop.run_until_cancelled(self.events.recv()).await?;
-        if self.stop.is_cancelled() { None } else { event }
-    }
-}
-
 impl Supervisor {
     pub(super) fn new(args: &Args, failures: Failures, standby: Standby, node: SupervisorContext) -> Self {
         let config = args.config();
         let spec = command_spec(args);
         spec.iter().for_each(CommandSpec::warn_of_survivors);
-        let lease = config.lease();
         let adopts_orphans = spec.is_some() && adopt_orphans();
-        let (lease_sender, lease_receiver) = watch::channel(None);
-        let watch_handle = node.handle.clone();
-        let epoch = node.epoch;
-        // Publish the end time of the leader's lease after every state machine step, so that the guard process learns of renewals promptly.
-        tokio::spawn(async move {
-            let publish_lease = move |machine: &Bully| {
-                let leads = machine.role() == RoleName::Leader;
-                let until = match machine.leads_until() {
-                    Some(until) => Moment::of(epoch + until.since_epoch()),
-                    None if machine.config().quorum => Moment::NEVER, // a cluster of one node
-                    // Without a quorum, the election has no leases. Create an artificial lease, which expires if this node hangs. The
-                    // guard process then stops the command. This is needed because the peers replace a leader that hangs.
-                    None => Moment::now() + lease,
-                };
-                let now = leads.then_some((machine.term(), until));
-                lease_sender.send_if_modified(|before| std::mem::replace(before, now) != now);
-                None::<()>
-            };
-            let _ = watch_handle.until(publish_lease).await; // returns when the driver stops
-        });
         let start_delay = if config.quorum { Duration::ZERO } else { config.grace + config.margin() };
         let handover_timeout = config.timeout.min(DRAIN / 2);
         Self {
@@ -178,8 +127,8 @@ impl Supervisor {
             start_delay,
             handover_timeout,
             stop_timeout: args.stop_timeout,
+            stop_signal: args.stop_signal,
             check: args.check.clone(),
-            lease: lease_receiver,
             failures,
             standby,
             node,
@@ -189,7 +138,15 @@ impl Supervisor {
     /// Runs until the node stops, or until the command exits and will not be restarted. In the second case, returns the exit code and
     /// the failures so far.
     pub(super) async fn run(mut self) -> Option<(u8, Failures)> {
-        let code = self.follow().await;
+        let code = match self.spec.clone() {
+            Some(spec) => self.supervise_command(&spec).await,
+            None => {
+                self.supervise_addresses().await;
+                None
+            }
+        };
+        self.node.service.send_modify(|service| service.is_stopping = true); // no peer may wait for this node
+        let is_released = self.release_addresses().await;
         // Resign before exiting, so that another node can take over immediately. Otherwise the peers would have to wait for a timeout.
         let id = self.id;
         let left = async {
@@ -198,6 +155,9 @@ impl Supervisor {
                 return Ok(());
             }
             self.node.handle.request(Command::Resign).await?;
+            if !is_released {
+                return Ok(());
+            }
             self.node.handle.request(Command::Ended).await?;
             self.node.handle.until(move |machine| is_handover_done(machine, id).then_some(())).await
         };
@@ -208,31 +168,66 @@ impl Supervisor {
         code.map(|code| (code, self.failures))
     }
 
-    async fn follow(&mut self) -> Option<u8> {
-        let Some(spec) = self.spec.clone() else {
-            while self.next_leadership().await.is_some() {}
-            return None;
-        };
+    /// Follows the leadership of a node without a command, until the node stops.
+    async fn supervise_addresses(&mut self) {
+        while let Some(mut term) = self.next_leadership().await {
+            let mut hold = pin!(tokio::time::sleep(self.start_delay));
+            let mut is_holding = false;
+            loop {
+                tokio::select! {
+                    biased;
+                    why = interrupted(self.id, &mut self.node.events, &self.node.stop, term) => match why {
+                        EndReason::NewTerm(newer) => term = newer,
+                        EndReason::Stopped => return,
+                        EndReason::SteppedDown | EndReason::Handover | EndReason::Command(_) | EndReason::FailedCheck | EndReason::Unchecked => break,
+                    },
+                    () = &mut hold, if !is_holding => {
+                        is_holding = true;
+                        self.hold_addresses().await;
+                    }
+                }
+            }
+            self.notify_service_ended().await;
+        }
+    }
+
+    async fn hold_addresses(&self) {
+        if let Some(holder) = &self.node.holder {
+            holder.hold().await;
+        }
+    }
+
+    /// Returns true if the addresses are gone.
+    async fn release_addresses(&self) -> bool {
+        match &self.node.holder {
+            Some(holder) => holder.release().await,
+            None => true,
+        }
+    }
+
+    async fn supervise_command(&mut self, spec: &CommandSpec) -> Option<u8> {
         'idle: loop {
             let mut term = self.next_leadership().await?;
             let mut restarts =
                 Restarts { start_at: Instant::now() + self.start_delay, backoff: Backoff::new(RESTART_PAUSE) };
             loop {
-                let code = match self.run_command(&spec, term, restarts.start_at).await {
+                let code = match self.run_command(spec, term, restarts.start_at).await {
                     EndReason::Stopped => return None,
                     // The node is shutting down. The command has probably exited because it received the same stop signal.
-                    EndReason::Command(End::Exited(_)) if self.node.stop.is_cancelled() => return None,
+                    EndReason::Command(End::Exited(_)) | EndReason::Unchecked if self.node.stop.is_cancelled() => {
+                        return None;
+                    }
                     EndReason::SteppedDown => {
-                        self.notify_command_ended().await;
+                        self.notify_service_ended().await;
                         continue 'idle;
                     }
                     EndReason::Handover => {
                         let _: Result<(), Stopped> = self.node.handle.request(Command::Yield { term }).await;
-                        self.notify_command_ended().await;
+                        self.notify_service_ended().await;
                         continue 'idle;
                     }
                     EndReason::FailedCheck => {
-                        self.failures.add_failed_check(Instant::now());
+                        self.failures.add_failed_check();
                         if self.standby.has_successor(&self.node.handle).await {
                             self.give_up_leadership().await;
                             continue 'idle;
@@ -249,19 +244,25 @@ impl Supervisor {
                         tracing::error!("{error}");
                         error.describe().0
                     }
+                    EndReason::Unchecked => {
+                        tracing::error!(
+                            "the command has exited before it passed its check. A service must stay in the foreground"
+                        );
+                        UNCHECKED_EXIT
+                    }
                     // The exit code is the one that a shell would report.
                     EndReason::Command(End::Exited(CommandExit::Code(code))) => code as u8,
                     EndReason::Command(End::Exited(CommandExit::Signal(signal))) => (128 + signal) as u8,
                     EndReason::Command(end @ (End::LeaseExpired | End::GuardFailed)) => {
                         if matches!(end, End::GuardFailed) && restarts.start_at.elapsed() < HEALTHY_RUN_TIME {
-                            self.failures.add(Instant::now());
+                            self.failures.add();
                         }
                         self.give_up_leadership().await;
                         continue 'idle;
                     }
                 };
                 if code != 0 && restarts.start_at.elapsed() < HEALTHY_RUN_TIME {
-                    self.failures.add(Instant::now());
+                    self.failures.add();
                 } else {
                     self.failures.clear();
                 }
@@ -280,27 +281,23 @@ impl Supervisor {
     /// Waits until this node becomes the leader, and returns the term. Returns `None` if the node stops.
     async fn next_leadership(&mut self) -> Option<Term> {
         let machine = self.node.handle.clone();
+        if self.failures.has_failed() {
+            machine.request(Command::ForgoTakeovers).await.ok()?;
+        }
         self.rest_if_failing().await;
-        let mut pardon = pin!(self.standby.until_pardon(machine.clone(), self.failures.pardons()));
+        let mut pardon = pin!(self.standby.until_pardon(machine.clone()));
         loop {
-            let next_rest = async {
-                match self.spec {
-                    None => self.standby.until_blocking_command(&machine).await,
-                    Some(_) if self.failures.keeps_failing() => self.standby.next_rest(&machine).await,
-                    Some(_) => std::future::pending().await,
-                }
-            };
             let event = tokio::select! {
                 biased;
-                event = self.node.next_event() => event?,
+                event = next_event(&mut self.node.events, &self.node.stop) => event?,
                 rest = &mut pardon, if self.failures.has_failed() => {
                     if self.failures.keeps_failing() {
                         machine.request(Command::Lose { rest }).await.ok()?;
                     }
-                    self.failures.pardon(Instant::now());
+                    self.failures.pardon();
                     continue;
                 }
-                rest = next_rest => {
+                rest = self.standby.next_rest(&machine), if self.failures.keeps_failing() => {
                     machine.request(Command::Lose { rest }).await.ok()?;
                     continue;
                 }
@@ -313,7 +310,7 @@ impl Supervisor {
                     }
                     self.rest_if_failing().await;
                 }
-                Event::StepDown { .. } => self.notify_command_ended().await,
+                Event::StepDown { .. } => self.notify_service_ended().await,
                 Event::Handover { .. } | Event::Election { .. } | Event::PeerDown { .. } | Event::PeerUp { .. } => {}
             }
         }
@@ -328,23 +325,26 @@ impl Supervisor {
     /// Steps down as the leader, after the command has ended.
     async fn give_up_leadership(&self) {
         let _: Result<(), Stopped> = self.node.handle.request(Command::Lose { rest: Duration::ZERO }).await;
-        self.notify_command_ended().await;
+        self.notify_service_ended().await;
     }
 
-    /// Notifies the election state machine that all processes of the command have exited.
-    async fn notify_command_ended(&self) {
-        let _: Result<(), Stopped> = self.node.handle.request(Command::Ended).await;
+    /// Removes the addresses, and lets the machine release its peers. All processes of the command must have exited.
+    async fn notify_service_ended(&self) {
+        if self.release_addresses().await {
+            let _: Result<(), Stopped> = self.node.handle.request(Command::Ended).await;
+        }
     }
 
     /// Starts the command at `start_at`, supervises it during `term`, and returns the reason why it ended.
     async fn run_command(&mut self, spec: &CommandSpec, term: Term, start_at: Instant) -> EndReason {
         tokio::select! {
             biased;
-            why = interrupted(self.id, &mut self.node, term) => return why,
+            why = interrupted(self.id, &mut self.node.events, &self.node.stop, term) => return why,
             () = tokio::time::sleep_until(start_at) => {}
         }
+        self.hold_addresses().await;
         // The node may have lost its leadership since it was elected, so check the current lease.
-        let Some((lease_term, until)) = *self.lease.borrow_and_update() else { return EndReason::SteppedDown };
+        let Some((lease_term, until)) = *self.node.lease.borrow_and_update() else { return EndReason::SteppedDown };
         if lease_term != term {
             return EndReason::NewTerm(lease_term);
         }
@@ -358,6 +358,11 @@ impl Supervisor {
             }
         };
         let why = self.watch_command(&mut running, term, start_at).await;
+        self.node.service.send_modify(|service| {
+            service.awaits_command = true;
+            // Only a standby keeps it. Otherwise its peers would never take this node for a successor.
+            service.check_failure.take_if(|_| why != EndReason::FailedCheck);
+        });
         let has_started = self.node.command_state.borrow().is_some();
         if has_started && matches!(why, EndReason::Handover | EndReason::Stopped) {
             self.drain(&mut running, term).await;
@@ -366,7 +371,7 @@ impl Supervisor {
         self.node.command_state.send_replace(None);
         if has_started {
             let by = match why {
-                EndReason::Command(End::Exited(_)) => EndedBy::Itself,
+                EndReason::Command(End::Exited(_)) | EndReason::Unchecked => EndedBy::Itself,
                 EndReason::Command(End::LeaseExpired) => EndedBy::Guard,
                 EndReason::FailedCheck => EndedBy::Check,
                 EndReason::Command(End::ExecFailed(_) | End::GuardFailed)
@@ -375,7 +380,7 @@ impl Supervisor {
                 | EndReason::Handover
                 | EndReason::Stopped => EndedBy::Elector,
             };
-            (self.node.report)(term.0, Report::Ended { exit, by });
+            self.node.reporter.command(term.0, Report::Ended { exit, by });
         }
         why
     }
@@ -388,8 +393,8 @@ impl Supervisor {
             let is_passing = checks.is_passing();
             tokio::select! {
                 biased;
-                why = interrupted(self.id, &mut self.node, term) => return why,
-                until = renewed(&mut self.lease, term) => match until {
+                why = interrupted(self.id, &mut self.node.events, &self.node.stop, term) => return why,
+                until = renewed(&mut self.node.lease, term) => match until {
                     Ok(until) => running.renew_lease(until),
                     Err(why) => return why,
                 },
@@ -400,17 +405,22 @@ impl Supervisor {
                 event = running.next() => match event {
                     Ok(pid) => {
                         self.node.command_state.send_replace(Some(CommandState { pid, term: term.0 }));
-                        (self.node.report)(term.0, Report::Started { pid });
+                        self.node.reporter.command(term.0, Report::Started { pid });
+                        self.node.service.send_modify(|service| service.awaits_command = !checks.has_passed());
                     }
+                    Err(End::Exited(CommandExit::Code(0))) if !checks.has_passed() => return EndReason::Unchecked,
                     Err(end) => return EndReason::Command(end),
                 },
                 verdict = checks.next() => match verdict {
-                    None => checks.start(running),
-                    Some(Verdict::Passed) => self.failures.set_check_failure(None),
+                    None => checks.start(|script| running.check(script)),
+                    Some(Verdict::Passed) => {
+                        self.failures.set_check_failure(None);
+                        self.node.service.send_modify(|service| service.awaits_command = false);
+                    }
                     Some(Verdict::Excused) => {}
                     Some(Verdict::Failed { why, in_a_row, is_final }) => {
                         self.failures.set_check_failure(Some(why.clone()));
-                        (self.node.report)(term.0, Report::CheckFailed { why, in_a_row });
+                        self.node.reporter.command(term.0, Report::CheckFailed { why, in_a_row });
                         if is_final {
                             return EndReason::FailedCheck;
                         }
@@ -420,21 +430,21 @@ impl Supervisor {
         }
     }
 
-    /// Sends SIGTERM to the command, and renews its lease until all its processes have exited. Returns earlier if the lease ends, the
+    /// Sends the stop signal to the command, and renews its lease until all its processes have exited. Returns earlier if the lease ends, the
     /// node fails, or `stop_timeout` has passed.
     async fn drain(&mut self, running: &mut GuardedCommand, term: Term) {
         if self.stop_timeout.is_zero() || self.node.failed.is_cancelled() {
             return;
         }
-        (self.node.report)(term.0, Report::Stopping);
-        running.ask_to_exit();
+        self.node.reporter.command(term.0, Report::Stopping);
+        running.ask_to_exit(self.stop_signal);
         let mut timeout = pin!(tokio::time::sleep(self.stop_timeout));
         let mut next_scan = None;
         loop {
             tokio::select! {
                 biased;
                 () = self.node.failed.cancelled() => return,
-                until = renewed(&mut self.lease, term) => match until {
+                until = renewed(&mut self.node.lease, term) => match until {
                     Ok(until) => running.renew_lease(until),
                     Err(_) => return,
                 },
@@ -450,7 +460,7 @@ impl Supervisor {
                 }
                 () = &mut timeout => {
                     let time = humantime::format_duration(self.stop_timeout);
-                    tracing::warn!("the command still runs {time} after SIGTERM: ending it. To wait longer, raise --stop-timeout");
+                    tracing::warn!("the command still runs {time} after the stop signal: ending it. To wait longer, raise --stop-timeout");
                     return;
                 }
             }
@@ -458,9 +468,20 @@ impl Supervisor {
     }
 }
 
+/// Returns `None` if the node stops. Cancel safe.
+async fn next_event(events: &mut mpsc::UnboundedReceiver<Event>, stop: &CancellationToken) -> Option<Event> {
+    let event = stop.run_until_cancelled(events.recv()).await?;
+    if stop.is_cancelled() { None } else { event }
+}
+
 /// Waits until the node stops, hands over, steps down, or becomes the leader of a term after `current`.
-async fn interrupted(id: Id, node: &mut SupervisorContext, current: Term) -> EndReason {
-    while let Some(event) = node.next_event().await {
+async fn interrupted(
+    id: Id,
+    events: &mut mpsc::UnboundedReceiver<Event>,
+    stop: &CancellationToken,
+    current: Term,
+) -> EndReason {
+    while let Some(event) = next_event(events, stop).await {
         match event {
             Event::StepDown { term, .. } if term >= current => return EndReason::SteppedDown,
             Event::Handover { term } if term == current => return EndReason::Handover,

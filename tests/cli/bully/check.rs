@@ -6,7 +6,8 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::common::electors::{Electors, TIMES};
-use crate::common::{eventually, throughout};
+use crate::common::system::{has_linux, process_state};
+use crate::common::{eventually, has, run, throughout};
 use crate::pool::{pids, wait_until_all_exit};
 
 const CHECK: &str = "echo >>checks; [ -e works$NETBELT_ID ] || { echo first >&2; echo no reply >&2; exit 7; }";
@@ -112,4 +113,23 @@ fn nodes_take_turns_if_check_fails_everywhere() {
             if ends >= runs { Ok(()) } else { Err(ends) }
         });
     }
+}
+
+#[test]
+fn command_that_exits_before_it_passes_its_check_has_failed() {
+    let forking = |flags| electors(1, "false", flags).with_command(&["true"]);
+    run(forking(&[]).invocation(1)).expect(1).expect_stderr(&["must stay in the foreground"]);
+    let electors = forking(&["--restart"]).started();
+    electors.node(1).process.err.line_with("the command has failed in its last 3 runs");
+}
+
+#[test]
+fn daemon_of_a_check_leaves_no_zombie() {
+    if !has_linux("adopted orphans") || !has(&["setsid"]) {
+        return;
+    }
+    let electors = electors(1, "echo >>checks; setsid -w sh -c 'sleep 0.1 & echo $! >>pids'", &[]).started();
+    let first = pids(&electors.dir().join("pids"), 1)[0];
+    eventually("the end of the daemon", || process_state(first).map_or(Ok(()), Err));
+    assert_eq!(events(&electors, 1, "command_ended"), [] as [Value; 0]);
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use crate::common::electors::Electors;
-use crate::common::{bully_elect, eventually, run};
+use crate::common::{bully_elect, eventually, run, throughout};
 
 const TIMES: [&str; 6] = ["--heartbeat", "100ms", "--timeout", "1500ms", "--grace", "100ms"];
 const LONGEST_REST: Duration = Duration::from_secs(9);
@@ -54,9 +54,8 @@ fn check_move(flags: &[&str], attempts: usize) {
     let mut electors = electors(flags);
     repair(&electors, 1);
     for id in [3, 2] {
-        supervise(&mut electors, "a warning", |all| warns(all, id));
+        supervise(&mut electors, "the attempts", |all| starts(all, id) >= attempts);
     }
-    assert!(starts(&electors, 3) >= attempts);
     // The total is not fixed, because a run that a new term interrupts is no failure.
     let mut broken_starts = 0;
     let mut since = Instant::now();
@@ -71,7 +70,7 @@ fn check_move(flags: &[&str], attempts: usize) {
     assert!(!warns(&electors, 1));
     let mut status = bully_elect();
     status.args(["status", &electors.addr(3).to_string()]);
-    assert!(run(status).expect(0).stdout.contains("the command has failed"));
+    assert_eq!(run(status).expect(0).stdout.contains("the command has failed"), attempts > 1);
     repair(&electors, 3);
     assert_eq!(electors.stop(3), Some(0));
     supervise(&mut electors, "the return of the repaired node", |all| runs(all, 3) && !warns(all, 3));
@@ -80,15 +79,15 @@ fn check_move(flags: &[&str], attempts: usize) {
 #[test]
 #[ignore = "slow"]
 fn restarted_command_moves_to_healthy_node_and_stays() {
-    check_move(&["--restart", "--no-quorum"], 3);
-    check_move(&["--restart"], 3);
+    check_move(&["--takeover", "--restart", "--no-quorum"], 3);
+    check_move(&["--takeover", "--restart"], 3);
 }
 
 #[test]
 #[ignore = "slow"]
 fn restarted_nodes_leave_command_to_healthy_node() {
-    check_move(&["--no-quorum"], 2);
-    check_move(&[], 2);
+    check_move(&["--takeover", "--no-quorum"], 1);
+    check_move(&["--takeover"], 1);
 }
 
 #[test]
@@ -181,7 +180,11 @@ fn short_run_that_succeeds_is_no_failure() {
 #[test]
 #[ignore = "slow"]
 fn standby_does_not_take_over_between_successful_runs() {
-    let mut electors = Electors::of(2, &TIMES).with_flag("--no-quorum").with_flag("--restart").with_command(&JOB);
+    let mut electors = Electors::of(2, &TIMES)
+        .with_flag("--takeover")
+        .with_flag("--no-quorum")
+        .with_flag("--restart")
+        .with_command(&JOB);
     repair(&electors, 1);
     supervise(&mut electors, "a standby", |all| warns(all, 2));
     // The backoff reaches 6.4 s, which is twice the standby's rest. On a busy machine, the standby can rightly replace a stalled leader.
@@ -204,7 +207,7 @@ fn check_shared_outage(flags: &[&str]) {
     supervise(&mut electors, "the command to run on 1", |all| runs(all, 1));
     repair(&electors, 2);
     repair(&electors, 3);
-    supervise(&mut electors, "the end of all warnings", |all| runs(all, 3) && !(1..=3).any(|id| warns(all, id)));
+    supervise(&mut electors, "the end of all warnings", |all| runs(all, 1) && !(1..=3).any(|id| warns(all, id)));
 }
 
 #[test]
@@ -214,4 +217,16 @@ fn standbys_return_after_shared_outage() {
         scope.spawn(|| check_shared_outage(&["--restart"]));
         check_shared_outage(&["--no-quorum"]);
     });
+}
+
+#[test]
+fn node_whose_command_has_failed_takes_over_only_after_a_restart() {
+    let mut electors = electors(&["--takeover"]);
+    repair(&electors, 2);
+    supervise(&mut electors, "the command to run on 2", |all| starts(all, 3) > 0 && runs(all, 2));
+    repair(&electors, 3);
+    let failed_starts = starts(&electors, 3);
+    throughout(Duration::from_secs(4), || assert_eq!(starts(&electors, 3), failed_starts));
+    assert_eq!(electors.stop(3), Some(0));
+    supervise(&mut electors, "the takeover", |all| runs(all, 3));
 }

@@ -68,14 +68,14 @@ fn stopped_leader_leads_until_all_processes_of_command_have_exited() {
 
 #[test]
 fn returning_node_waits_for_command() {
-    let mut electors = led_by(2, &[]);
+    let mut electors = led_by(2, &["--takeover"]);
     electors.start(3);
     assert_finishes_first(&electors, 2, 3);
 }
 
 #[test]
 fn returning_node_does_not_wait_without_quorum() {
-    let mut electors = led_by(2, &["--no-quorum", "--stop-timeout", "1h"]);
+    let mut electors = led_by(2, &["--takeover", "--no-quorum", "--stop-timeout", "1h"]);
     electors.start(3);
     wait_for_log(&electors, "stopping 2\nstarted 3\n");
 }
@@ -94,8 +94,8 @@ fn lost_lease_ends_handover_within_grace() {
 
 #[test]
 fn handover_ends_after_stop_timeout_of_leader() {
-    let mut electors = led_by(2, &["--stop-timeout", "1s"]);
-    electors.set_flags(&TIMES); // the nodes need not agree on this time
+    let mut electors = led_by(2, &["--takeover", "--stop-timeout", "1s"]);
+    electors.set_flags(&[&TIMES[..], &["--takeover"]].concat()); // the nodes need not agree on this time
     electors.start(3);
     wait_for_log(&electors, "stopping 2\nstarted 3\n");
     electors.node(2).process.err.line_with("raise --stop-timeout");
@@ -110,4 +110,15 @@ fn stop_ends_command_that_is_just_starting() {
     signal(node.id(), "TERM");
     let output = node.wait_with_output().unwrap(); // also waits for the command, which has the same stderr
     assert_eq!((output.status.code(), log(&electors).as_str()), (Some(0), ""));
+}
+
+#[test]
+fn stop_signal_replaces_only_the_first_sigterm() {
+    let script =
+        "trap 'echo USR1 >>log' USR1; trap 'echo TERM >>log; exit' TERM; echo up >>log; while :; do sleep 0.05; done";
+    let flags = [&TIMES[..], &["--stop-signal", "usr1", "--stop-timeout", "1s"]].concat();
+    let mut electors = Electors::of(1, &flags).with_command(&["sh", "-c", script]).started();
+    wait_for_log(&electors, "up\n");
+    assert_eq!(electors.stop(1), Some(0));
+    assert_eq!(log(&electors), "up\nUSR1\nTERM\n");
 }

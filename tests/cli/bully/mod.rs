@@ -1,11 +1,12 @@
 //! Tests of `bully-elect`.
 
+mod address;
 mod check;
 mod command;
 mod elections;
 mod failing_command;
-mod floating_address;
 mod handover;
 mod memory;
+mod moves;
 mod portable;
 mod single_node;

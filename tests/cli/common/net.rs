@@ -91,7 +91,8 @@ impl Net {
         PathBuf::from("/etc/netns").join(self.name(number))
     }
 
-    fn ip(&self, number: u8, arguments: &str) {
+    /// Runs `ip` on host `number`, or for 0 in the namespace of the bridge.
+    pub(crate) fn ip(&self, number: u8, arguments: &str) {
         let name = self.name(number);
         let words: Vec<_> = ["-n", &name].into_iter().chain(arguments.split(' ')).collect();
         run_ip(&words);

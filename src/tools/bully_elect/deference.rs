@@ -1,0 +1,86 @@
+//! Keeps a node that is not healthy from leading while a fitter peer can.
+//!
+//! The node only postpones its own candidacy, and must renew that. So no lease is affected, and it may lead soon after that peer is gone.
+
+use std::time::Duration;
+
+use netbelt_client::documents::{BullyStatus, Fitness};
+use netbelt_node::bully::api::ServiceState;
+use netbelt_node::net::driver::Handle;
+use netbelt_protocols::bully::{Bully, Command, RoleName};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::peers::{Peers, live_peers};
+
+/// A node of the lesson has only tie-breakers as peers. It asks them this rarely, unless they or their leader change.
+const IDLE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Runs until the machine stops.
+pub(super) async fn defer_to_fitter_peers(
+    machine: Handle<Bully>,
+    peers: Peers,
+    mut service: watch::Receiver<ServiceState>,
+) -> Option<()> {
+    let heartbeat = machine.inspect(|machine| machine.config().heartbeat).await.ok()?;
+    let surroundings = |machine: &Bully| (live_peers(machine), machine.leader());
+    loop {
+        let own = service.wait_for(|service| service.fitness != Fitness::Healthy).await.ok()?.fitness;
+        let seen = machine.inspect(surroundings).await.ok()?;
+        let leads = machine.inspect(|machine| machine.role() == RoleName::Leader).await.ok()?;
+        let asked = Instant::now();
+        let is_outranked =
+            peers.any(seen.0.clone(), |peer| peer.is_some_and(|peer| gives_way(own, leads, &peer))).await;
+        if is_outranked && service.borrow().fitness == own {
+            if leads {
+                machine.request(Command::Lose { rest: Duration::ZERO }).await.ok()?;
+            }
+            machine.request(Command::Postpone { rest: 3 * heartbeat + 2 * asked.elapsed() }).await.ok()?;
+        }
+        let pause = if own == Fitness::TieBreaker && !is_outranked { IDLE_INTERVAL } else { heartbeat };
+        let change = machine.until(move |machine| (surroundings(machine) != seen).then_some(()));
+        let _ = tokio::time::timeout(pause, change).await; // either is a reason to ask again
+    }
+}
+
+/// Returns true if a node with the fitness `own` leaves the leadership to `peer`.
+fn gives_way(own: Fitness, leads: bool, peer: &BullyStatus) -> bool {
+    let rank = peer.rank();
+    let is_fitter = match (own, leads) {
+        (Fitness::TieBreaker, _) => rank < own,
+        // If no node is healthy, a move interrupts the clients for nothing.
+        (_, true) => rank == Fitness::Healthy,
+        (_, false) => rank < own || (peer.standing.role == "leader" && rank != Fitness::TieBreaker),
+    };
+    is_fitter && peer.can_win()
+}
+
+#[cfg(test)]
+mod tests {
+    use Fitness::{Failing, NoCarrier, TieBreaker};
+    use netbelt_client::documents::read;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn node_gives_way_only_to_a_peer_that_helps() {
+        let cut_off =
+            json!({ "fitness": "healthy", "quorum": true, "peers": [{ "alive": false }, { "alive": false }] });
+        for (own, leads, peer, expected) in [
+            (Failing, true, json!({ "fitness": "healthy" }), true),
+            (Failing, true, json!({ "fitness": "healthy", "checkFailure": "exit code 7" }), false),
+            (Failing, true, cut_off, false),
+            (NoCarrier, true, json!({ "fitness": "failing" }), false),
+            (NoCarrier, false, json!({ "fitness": "failing" }), true),
+            (Failing, false, json!({ "fitness": "failing" }), false),
+            (Failing, false, json!({ "fitness": "no-carrier", "role": "leader" }), true),
+            (NoCarrier, false, json!({ "fitness": "tie-breaker", "role": "leader" }), false),
+            (TieBreaker, true, json!({ "fitness": "no-carrier" }), true),
+            (TieBreaker, true, json!({ "failedRuns": 3 }), true),
+            (TieBreaker, true, json!({}), false),
+        ] {
+            assert_eq!(gives_way(own, leads, &read(&peer)), expected, "{own:?}, leads: {leads}, {peer}");
+        }
+    }
+}
