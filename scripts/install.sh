@@ -150,7 +150,7 @@ stage_all() {
         stage_tool "$tool" "$(built netbelt)" "$@"
     done
     cp "$root"/schemas/*.json "$stage/share/netbelt/schemas"
-    cp "$root/scripts/floating-address.sh" "$root/docs/alerts.yml" "$stage/share/netbelt"
+    cp "$root/docs/alerts.yml" "$stage/share/netbelt"
     # Messages name these pages.
     "$root/scripts/generate/manual.sh" "$stage/share/doc/netbelt" || fail "cannot copy the manual, and nothing was installed"
     page=$(dirname "$(built netbelt)")/../netsim-play.html

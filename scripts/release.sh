@@ -78,7 +78,6 @@ stage_common() {
     cp "$root"/systemd/user/*.service "$to/lib/systemd/user"
     cp -R "$root/systemd/sysusers.d" "$to/lib"
     install -D -m 644 -t "$to/share/netbelt/schemas" "$root"/schemas/*.json
-    install -m 755 -t "$to/share/netbelt" "$root/scripts/floating-address.sh"
     install -m 644 -t "$to/share/netbelt" "$root/docs/alerts.yml"
     "$root/scripts/generate/manual.sh" "$doc"
     "$root/scripts/generate/notices.sh" netbelt >"$doc/THIRD-PARTY"
@@ -132,7 +131,7 @@ Architecture: $2
 Maintainer: $maintainer
 Installed-Size: $(du -sk --apparent-size "$deb" | cut -f 1)
 Depends: libc6 (>= ${glibc#GLIBC_}), libgcc-s1
-Suggests: curl, iproute2, iputils-arping, jq, nats-server, openssh-client
+Suggests: curl, jq, nats-server, openssh-client
 Section: net
 Priority: optional
 Description: small networking tools that compose in shell scripts

@@ -21,10 +21,10 @@ hierarchy=$(findmnt --noheadings --first-only --types cgroup2 --output TARGET) |
 cgroup=$hierarchy$(sed -n 's/^0:://p' /proc/self/cgroup)/netbelt-test-$$
 # shellcheck disable=SC2086  # the options are words
 if [ -z "$hierarchy" ] || ! {
-    ls "$USR/lib/systemd/systemd" "$USR/bin/dbus-daemon" "$USR/bin/dpkg" "$USR/sbin/nats-server" "$USR/bin/arping" "$USR/bin/prometheus" &&
+    ls "$USR/lib/systemd/systemd" "$USR/bin/dbus-daemon" "$USR/bin/dpkg" "$USR/sbin/nats-server" "$USR/sbin/nginx" "$USR/bin/prometheus" &&
         unshare $namespaces true && mkdir "$cgroup"
 } >/dev/null 2>&1; then
-    echo "SKIPPED tests/systemd/run.sh: needs root, cgroup2, systemd, dbus-daemon, dpkg, nats-server, arping and prometheus" >&2
+    echo "SKIPPED tests/systemd/run.sh: needs root, cgroup2, systemd, dbus-daemon, dpkg, nats-server, nginx and prometheus" >&2
     exit
 fi
 
