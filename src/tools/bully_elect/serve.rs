@@ -1,6 +1,6 @@
 //! Runs a `bully-elect` node and its command.
 
-use netbelt_cli::{Failure, Kind, OrLocal, Output, ready, signals};
+use netbelt_cli::{Failure, Kind, OrFail, Output, ready, signals};
 use netbelt_client::documents::{BullyStatus, Fitness};
 use netbelt_node::bully::api::{ServiceState, name_of};
 use netbelt_node::bully::start;

@@ -129,7 +129,7 @@ fn daemon_of_a_check_leaves_no_zombie() {
         return;
     }
     let electors = electors(1, "echo >>checks; setsid -w sh -c 'sleep 0.1 & echo $! >>pids'", &[]).started();
-    let first = pids(&electors.dir().join("pids"), 1)[0];
-    eventually("the end of the daemon", || process_state(first).map_or(Ok(()), Err));
+    let daemons = pids(&electors.dir().join("pids"), 1);
+    eventually("the end of the daemon", || process_state(&daemons[0]).map_or(Ok(()), Err));
     assert_eq!(events(&electors, 1, "command_ended"), [] as [Value; 0]);
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use netbelt_base::threads;
+use netbelt_base::{duration, threads};
 use netbelt_os::lock::Mutex;
 use netbelt_protocols::bully::{Bully, Command};
 use netbelt_wire::node_id::NodeId;
@@ -21,8 +21,6 @@ use crate::peering::roster::SettingsListener;
 /// A file of its own, because 0.8.0 rejects a longer record in the log of votes.
 const FILE: &str = "timeout.json";
 const FORMAT: u32 = 1;
-/// Keeps the sums of times from overflowing.
-const MAX_TIMEOUT: Duration = Duration::from_secs(u32::MAX as u64);
 
 #[derive(Deserialize, Serialize)]
 struct Stored {
@@ -106,9 +104,8 @@ impl Timeouts {
 
 impl SettingsListener for Timeouts {
     fn on_peer(&self, peer: NodeId, settings: &BTreeMap<&str, &str>) -> Result<(), String> {
-        let timeout = settings.get("timeout").and_then(|text| humantime::parse_duration(text).ok());
-        let timeout =
-            timeout.filter(|timeout| *timeout <= MAX_TIMEOUT).ok_or("the timeout of the caller is invalid")?;
+        let timeout = settings.get("timeout").and_then(|text| duration::parse(text));
+        let timeout = timeout.ok_or("the timeout of the caller is invalid")?;
         let mut file = self.file.lock();
         if timeout > file.longest {
             file.store(timeout).map_err(|error| format!("the timeout of the caller cannot be stored: {error}"))?;
