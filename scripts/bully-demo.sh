@@ -18,7 +18,7 @@ explain_pasting
 
 start() {
     show_wrapped "bully-elect --id $1 --listen \$n$1 --heartbeat 100ms --timeout 1s --grace 300ms --cut" \
-        "-- sh job.sh >>job.log 2>$1.log & pid$1=\$!"
+        "--take-over -- sh job.sh >>job.log 2>$1.log & pid$1=\$!"
 }
 # takes_over ID: waits until this node leads and runs the job.
 takes_over() {

@@ -217,7 +217,7 @@ def output(build, tool, *arguments):
     return subprocess.check_output([f"{build}/{tool}", *arguments], cwd=HOME.name, text=True, timeout=60).strip()
 
 
-def roll(tool, options, check):
+def roll(tool, options, check, new_options=()):
     """Founds three old nodes, and upgrades them with one rollback. Calls `check` with the number of the leader after each step."""
     peers = [f"--peer={number + 1}=127.0.0.1:{PORTS[number]}" for number in range(3)]
 
@@ -227,7 +227,7 @@ def roll(tool, options, check):
 
     for builds in [{0: OLD, 1: OLD, 2: OLD}, {0: NEW}, {2: NEW}, {2: OLD}, {1: NEW}, {0: NEW}, {2: NEW}]:
         for number, build in builds.items():
-            spawn(number, build, tool, f"--id={number + 1}", f"--listen=127.0.0.1:{PORTS[number]}", *peers, *options)
+            spawn(number, build, tool, f"--id={number + 1}", f"--listen=127.0.0.1:{PORTS[number]}", *peers, *(new_options if build == NEW else ()), *options)
         until(lambda: all(call(number, "GET", "/readyz")[0] == 200 for number in range(3)) and (at := leader()) and check(at - 1))
 
 
@@ -259,6 +259,9 @@ def upgrade_electors():
     roll("bully-elect", [], check)
     assert terms == sorted(terms) and terms[0] < terms[-1], terms
     print("bully-elect is upgraded, with the terms", terms)
+    # The same directories continue with a command, whose defaults have changed.
+    roll("bully-elect", ["--", "sleep", "1000"], check, ["--take-over", "--grace=500ms"])
+    print("bully-elect is upgraded with a command")
 
 
 def mix_dht():

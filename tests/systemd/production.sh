@@ -21,10 +21,16 @@ prepare_machine() {
     ip link add eth0 netns "$(init "$1")" type veth peer name "port$1" netns "$(init 1)"
     on 1 ip link set "port$1" master switch up
     on "$1" sh -ec 'ip address add "192.0.2.$0/24" dev eth0; ip link set eth0 up; mkdir /etc/cron.d /etc/prometheus' "$1"
+    tar -c -C / etc/nginx usr/lib/systemd/system/nginx.service | on "$1" tar -x -C /
     on "$1" install -D /dev/stdin /usr/local/bin/apt <<'END'
 #!/bin/sh
 case $2 in
 *.deb) dpkg --force-depends --install "/packages/${2%_*}"_*.deb ;;
+nginx)
+    echo 'u www-data -' | systemd-sysusers -
+    mkdir -p /var/www/html /var/log/nginx /var/lib/nginx
+    systemctl daemon-reload
+    systemctl start nginx ;;
 prometheus)
     echo 'u prometheus -' | systemd-sysusers -
     printf '%s\n' '[Service]' User=prometheus StateDirectory=prometheus WorkingDirectory=/var/lib/prometheus \
@@ -73,14 +79,18 @@ production() {
     advice=$(on 2 raft-ctl get colour 2>&1 | sed -n 's/.*For the unit raft-node, use //p')
     check "also if only the key is missing: $advice" on 2 sh -c "${advice:-false}"
 
-    check "the election starts" follow_all '^## 4' '^## 5'
+    check "the election starts" follow_all '^## 4' '^A few seconds'
     check "the third machine serves the floating address" eventually serves 3
     on 3 systemctl stop bully-elect@web
     check "a stop moves the service" eventually serves 2
     check "and removes the address" test -z "$(on 3 ip -oneline address show to 192.0.2.100)"
     check "and is no failure" test "$(on 3 systemctl show --value --property Result bully-elect@web)" = success
     on 3 systemctl start bully-elect@web
-    check "the service returns" eventually serves 3
+    check "the address moves back on request" eventually follow 1 '^A few seconds' '^## 5'
+    check "and the third machine serves" serves 3
+    on 3 systemctl stop nginx
+    check "a stop of nginx moves the address" eventually serves 2
+    on 3 systemctl start nginx
     on 1 sh -c 'printf "%s\n" NODE_ID=1 LISTEN=127.0.0.1:7003 >/etc/netbelt/bully-elect.env'
     check "another election runs beside it" on 1 systemctl start bully-elect
     check "the instance has its own directory" on 1 test -s /var/lib/bully-elect-web/netbelt.json
@@ -90,7 +100,7 @@ production() {
     check "the files are backed up" run_cron 4
     check "the page shows the runs" follow_all '^After the first night' '^## 6'
     check "the job has succeeded" in_shell 2 'raft-ctl get once/backup | jq -en "input | .exit == 0"'
-    check "the files can be restored" in_shell 1 'sync-peer restore /root/new . --with /mnt/backups/machine-3; grep "machine 3" /root/new/www/*'
+    check "the files can be restored" in_shell 1 'sync-peer restore /root/new . --with /mnt/backups/machine-3; grep "machine 3" /root/new/html/*'
 
     check "promtool accepts the settings and the alerts" follow 1 '^## 6' '^.http'
     page=$(grep -o 'http://192.0.2.1:9090[^`]*' "$root/docs/production.md")

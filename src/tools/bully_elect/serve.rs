@@ -170,7 +170,7 @@ async fn remedy_for_refusal(args: &Args, peers: &Peers) -> &'static str {
         peer.fitness.is_none() && (peer.sticky, peer.timeout_ms.into(), peer.grace_ms.into()) != own
     };
     if peers.any(peers.ids(), |peer| peer.is_some_and(is_older)).await {
-        return ". A peer runs an older release, whose defaults are --takeover, --timeout 1500ms and --grace 500ms: pass its settings until all nodes are upgraded";
+        return ". A peer runs an older release, whose defaults are --take-over, --timeout 1500ms and --grace 500ms: pass its settings until all nodes are upgraded";
     }
     ""
 }

@@ -79,15 +79,15 @@ fn check_move(flags: &[&str], attempts: usize) {
 #[test]
 #[ignore = "slow"]
 fn restarted_command_moves_to_healthy_node_and_stays() {
-    check_move(&["--takeover", "--restart", "--no-quorum"], 3);
-    check_move(&["--takeover", "--restart"], 3);
+    check_move(&["--take-over", "--restart", "--no-quorum"], 3);
+    check_move(&["--take-over", "--restart"], 3);
 }
 
 #[test]
 #[ignore = "slow"]
 fn restarted_nodes_leave_command_to_healthy_node() {
-    check_move(&["--takeover", "--no-quorum"], 1);
-    check_move(&["--takeover"], 1);
+    check_move(&["--take-over", "--no-quorum"], 1);
+    check_move(&["--take-over"], 1);
 }
 
 #[test]
@@ -181,7 +181,7 @@ fn short_run_that_succeeds_is_no_failure() {
 #[ignore = "slow"]
 fn standby_does_not_take_over_between_successful_runs() {
     let mut electors = Electors::of(2, &TIMES)
-        .with_flag("--takeover")
+        .with_flag("--take-over")
         .with_flag("--no-quorum")
         .with_flag("--restart")
         .with_command(&JOB);
@@ -221,7 +221,7 @@ fn standbys_return_after_shared_outage() {
 
 #[test]
 fn node_whose_command_has_failed_takes_over_only_after_a_restart() {
-    let mut electors = electors(&["--takeover"]);
+    let mut electors = electors(&["--take-over"]);
     repair(&electors, 2);
     supervise(&mut electors, "the command to run on 2", |all| starts(all, 3) > 0 && runs(all, 2));
     repair(&electors, 3);

@@ -68,14 +68,14 @@ fn stopped_leader_leads_until_all_processes_of_command_have_exited() {
 
 #[test]
 fn returning_node_waits_for_command() {
-    let mut electors = led_by(2, &["--takeover"]);
+    let mut electors = led_by(2, &["--take-over"]);
     electors.start(3);
     assert_finishes_first(&electors, 2, 3);
 }
 
 #[test]
 fn returning_node_does_not_wait_without_quorum() {
-    let mut electors = led_by(2, &["--takeover", "--no-quorum", "--stop-timeout", "1h"]);
+    let mut electors = led_by(2, &["--take-over", "--no-quorum", "--stop-timeout", "1h"]);
     electors.start(3);
     wait_for_log(&electors, "stopping 2\nstarted 3\n");
 }
@@ -94,8 +94,8 @@ fn lost_lease_ends_handover_within_grace() {
 
 #[test]
 fn handover_ends_after_stop_timeout_of_leader() {
-    let mut electors = led_by(2, &["--takeover", "--stop-timeout", "1s"]);
-    electors.set_flags(&[&TIMES[..], &["--takeover"]].concat()); // the nodes need not agree on this time
+    let mut electors = led_by(2, &["--take-over", "--stop-timeout", "1s"]);
+    electors.set_flags(&[&TIMES[..], &["--take-over"]].concat()); // the nodes need not agree on this time
     electors.start(3);
     wait_for_log(&electors, "stopping 2\nstarted 3\n");
     electors.node(2).process.err.line_with("raise --stop-timeout");

@@ -31,7 +31,7 @@ fn move_hands_over_to_the_named_or_the_best_follower() {
 
 #[test]
 fn move_is_refused_if_a_takeover_would_undo_it() {
-    let electors = Electors::of(3, &TIMES).with_flag("--takeover").with_command(&SERVICE).started();
+    let electors = Electors::of(3, &TIMES).with_flag("--take-over").with_command(&SERVICE).started();
     let term = electors.wait_for(3);
     move_to(&electors, &["1"]).expect(1).expect_stderr(&["would take over from node 1"]);
     assert_eq!(electors.wait_for(3), term);
@@ -85,7 +85,7 @@ fn defaults_depend_on_what_the_node_runs() {
     for (flags, command, times) in [
         (&[][..], &[][..], (1500, 500, false)),
         (&[], &SERVICE, (8000, 3400, true)),
-        (&["--takeover", "--grace", "500ms"], &SERVICE, (1500, 500, false)),
+        (&["--take-over", "--grace", "500ms"], &SERVICE, (1500, 500, false)),
         (&["--no-quorum"], &SERVICE, (1500, 500, true)),
     ] {
         let mut electors = Electors::of(3, flags).with_command(command);
