@@ -62,7 +62,7 @@ electors() {
     restart)
         # shellcheck disable=SC2016  # the service's shell expands it
         "$NETBELT_BIN/bully-elect" --id "${2#n}" --listen "127.0.0.1:$((port + ${2#n} - 1))" --data-dir "$work/$2.bully" \
-            --peer "$(for peer in $members; do echo "${peer#n}=$(url "$peer" | cut -d / -f 3)"; done | paste -sd , -)" --restart --cut \
+            --peer "$(for peer in $members; do echo "${peer#n}=$(url "$peer" | cut -d / -f 3)"; done | paste -sd , -)" --restart --cut --grace 500ms \
             -- sh -c 'while [ -e "$0" ]; do sleep 0.2; done; exit 1' "$work/database" >>"$work/$2.log" 2>&1 &
         echo $! >"$work/$2.pid"
         eventually ask_of "$2" /livez || fail "$2 does not start: $(tail -n 1 "$work/$2.log")"
@@ -146,7 +146,7 @@ disturb_electors() {
     check "an outage of the database reaches the lowest node" eventually has_failed n1
     touch "$work/database"
     check_warnings_end
-    check "the service returns to the highest node" eventually serves "n$size"
+    check "the service moves to the highest node on request" "$NETBELT_BIN/bully-elect" move "$size" --node "127.0.0.1:$port"
     electors down
 }
 

@@ -58,10 +58,12 @@ impl Moment {
         Self(seconds.unwrap_or_default() * 1_000_000_000 + nanos.unwrap_or_default())
     }
 
-    /// Converts an `Instant` to a `Moment`. If `at` is in the future, the result may be slightly too early, but never too late.
+    /// Converts an `Instant` to a `Moment`. The result may be slightly too early, but never too late.
     pub(crate) fn of(at: Instant) -> Self {
         let now = Self::now();
-        now + at.saturating_duration_since(Instant::now())
+        let same_now = Instant::now();
+        let past = u64::try_from(same_now.saturating_duration_since(at).as_nanos()).unwrap_or(u64::MAX);
+        Self(now.0.saturating_sub(past)) + at.saturating_duration_since(same_now)
     }
 
     /// Converts to an `Instant`, which can be slightly later than `self`. Returns `None` for `NEVER`.
@@ -179,6 +181,8 @@ mod tests {
         let at = Instant::now() + Duration::from_secs(5);
         let there = Moment::of(at).instant().unwrap();
         assert!(there.max(at) - there.min(at) < Duration::from_secs(1), "{there:?} {at:?}");
+        let past = Instant::now() - Duration::from_secs(2);
+        assert!(Moment::of(past) + Duration::from_secs(2) <= Moment::now(), "a lease that has ended must not move");
         assert_eq!(Moment::NEVER.instant(), None);
         assert_eq!(Moment::NEVER + Duration::from_secs(1), Moment::NEVER);
     }

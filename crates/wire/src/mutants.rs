@@ -112,6 +112,9 @@ pub const NAMES: &[&str] = &[
     "bully_waits_own_timeout",
     "bully_releases_before_addresses_expire",
     "bully_yields_to_candidate",
+    "bully_ignores_successor",
+    "bully_waits_for_exited_peer",
+    "bully_release_ends_no_wait",
     "bully_sticky_leader_answers_takeover",
     // Replica.
     "replica_acknowledges_before_durable",

@@ -31,7 +31,9 @@ pub(super) async fn defer_to_fitter_peers(
         let asked = Instant::now();
         let is_outranked =
             peers.any(seen.0.clone(), |peer| peer.is_some_and(|peer| gives_way(own, leads, &peer))).await;
-        if is_outranked && service.borrow().fitness == own {
+        // After a shared outage, a peer can be healthy one check before the leader.
+        let is_recovering = leads && own == Fitness::Failing && service.borrow().check_failure.is_none();
+        if is_outranked && !is_recovering && service.borrow().fitness == own {
             if leads {
                 machine.request(Command::Lose { rest: Duration::ZERO }).await.ok()?;
             }
@@ -52,7 +54,7 @@ fn gives_way(own: Fitness, leads: bool, peer: &BullyStatus) -> bool {
         (_, true) => rank == Fitness::Healthy,
         (_, false) => rank < own || (peer.standing.role == "leader" && rank != Fitness::TieBreaker),
     };
-    is_fitter && peer.can_win()
+    is_fitter && peer.electable != Some(false)
 }
 
 #[cfg(test)]
@@ -65,12 +67,10 @@ mod tests {
 
     #[test]
     fn node_gives_way_only_to_a_peer_that_helps() {
-        let cut_off =
-            json!({ "fitness": "healthy", "quorum": true, "peers": [{ "alive": false }, { "alive": false }] });
         for (own, leads, peer, expected) in [
             (Failing, true, json!({ "fitness": "healthy" }), true),
             (Failing, true, json!({ "fitness": "healthy", "checkFailure": "exit code 7" }), false),
-            (Failing, true, cut_off, false),
+            (Failing, true, json!({ "fitness": "healthy", "electable": false }), false),
             (NoCarrier, true, json!({ "fitness": "failing" }), false),
             (NoCarrier, false, json!({ "fitness": "failing" }), true),
             (Failing, false, json!({ "fitness": "failing" }), false),

@@ -135,7 +135,7 @@ fn choose(nodes: &Nodes, leader: Id, wanted: Option<Id>) -> Result<Id, String> {
             Fitness::NoCarrier => return Some(format!("node {id} cannot use the interface of an address")),
         }
         let takes_over = |other: Id, node: &Node| {
-            rule.prefers(other, id) && !node.status.sticky && node.status.rank() <= status.rank()
+            rule.prefers(other, id) && node.status.takes_over && node.status.rank() <= status.rank()
         };
         let (rival, _) = nodes.iter().find(|(other, node)| !status.sticky && takes_over(**other, node))?;
         Some(format!(

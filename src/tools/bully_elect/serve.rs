@@ -154,6 +154,7 @@ fn initial_state(args: &Args) -> ServiceState {
         failed_runs: args.has_service().then_some(0),
         fitness: if args.has_service() { Fitness::Healthy } else { Fitness::TieBreaker },
         awaits_command: !args.command.is_empty(),
+        awaits_addresses: !args.addresses.is_empty(),
         addresses: (!args.addresses.is_empty()).then(Vec::new),
         ..ServiceState::default()
     }
@@ -171,6 +172,9 @@ async fn remedy_for_refusal(args: &Args, peers: &Peers) -> &'static str {
     };
     if peers.any(peers.ids(), |peer| peer.is_some_and(is_older)).await {
         return ". A peer runs an older release, whose defaults are --take-over, --timeout 1500ms and --grace 500ms: pass its settings until all nodes are upgraded";
+    }
+    if !config.quorum && peers.any(peers.ids(), |peer| peer.is_some_and(|peer| peer.sticky != config.sticky)).await {
+        return ". Only a node with a command or an address is sticky by default: pass --sticky or --take-over to all nodes";
     }
     ""
 }

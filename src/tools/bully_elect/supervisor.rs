@@ -71,8 +71,8 @@ enum EndReason {
     NewTerm(Term),
     Command(End),
     FailedCheck,
-    /// The command has exited with 0 before it passed its check.
-    Unchecked,
+    /// The command has exited before it passed its check.
+    Unchecked(CommandExit),
     /// Another node waits to take over.
     Handover,
     /// The node is shutting down.
@@ -179,7 +179,7 @@ impl Supervisor {
                     why = interrupted(self.id, &mut self.node.events, &self.node.stop, term) => match why {
                         EndReason::NewTerm(newer) => term = newer,
                         EndReason::Stopped => return,
-                        EndReason::SteppedDown | EndReason::Handover | EndReason::Command(_) | EndReason::FailedCheck | EndReason::Unchecked => break,
+                        EndReason::SteppedDown | EndReason::Handover | EndReason::Command(_) | EndReason::FailedCheck | EndReason::Unchecked(_) => break,
                     },
                     () = &mut hold, if !is_holding => {
                         is_holding = true;
@@ -211,10 +211,11 @@ impl Supervisor {
             let mut restarts =
                 Restarts { start_at: Instant::now() + self.start_delay, backoff: Backoff::new(RESTART_PAUSE) };
             loop {
-                let code = match self.run_command(spec, term, restarts.start_at).await {
+                let why = self.run_command(spec, term, restarts.start_at).await;
+                let code = match why {
                     EndReason::Stopped => return None,
                     // The node is shutting down. The command has probably exited because it received the same stop signal.
-                    EndReason::Command(End::Exited(_)) | EndReason::Unchecked if self.node.stop.is_cancelled() => {
+                    EndReason::Command(End::Exited(_)) | EndReason::Unchecked(_) if self.node.stop.is_cancelled() => {
                         return None;
                     }
                     EndReason::SteppedDown => {
@@ -244,15 +245,17 @@ impl Supervisor {
                         tracing::error!("{error}");
                         error.describe().0
                     }
-                    EndReason::Unchecked => {
+                    EndReason::Unchecked(CommandExit::Code(0)) => {
                         tracing::error!(
                             "the command has exited before it passed its check. A service must stay in the foreground"
                         );
                         UNCHECKED_EXIT
                     }
                     // The exit code is the one that a shell would report.
-                    EndReason::Command(End::Exited(CommandExit::Code(code))) => code as u8,
-                    EndReason::Command(End::Exited(CommandExit::Signal(signal))) => (128 + signal) as u8,
+                    EndReason::Command(End::Exited(exit)) | EndReason::Unchecked(exit) => match exit {
+                        CommandExit::Code(code) => code as u8,
+                        CommandExit::Signal(signal) => (128 + signal) as u8,
+                    },
                     EndReason::Command(end @ (End::LeaseExpired | End::GuardFailed)) => {
                         if matches!(end, End::GuardFailed) && restarts.start_at.elapsed() < HEALTHY_RUN_TIME {
                             self.failures.add();
@@ -261,7 +264,9 @@ impl Supervisor {
                         continue 'idle;
                     }
                 };
-                if code != 0 && restarts.start_at.elapsed() < HEALTHY_RUN_TIME {
+                if matches!(why, EndReason::Unchecked(_))
+                    || (code != 0 && restarts.start_at.elapsed() < HEALTHY_RUN_TIME)
+                {
                     self.failures.add();
                 } else {
                     self.failures.clear();
@@ -371,7 +376,7 @@ impl Supervisor {
         self.node.command_state.send_replace(None);
         if has_started {
             let by = match why {
-                EndReason::Command(End::Exited(_)) | EndReason::Unchecked => EndedBy::Itself,
+                EndReason::Command(End::Exited(_)) | EndReason::Unchecked(_) => EndedBy::Itself,
                 EndReason::Command(End::LeaseExpired) => EndedBy::Guard,
                 EndReason::FailedCheck => EndedBy::Check,
                 EndReason::Command(End::ExecFailed(_) | End::GuardFailed)
@@ -408,7 +413,7 @@ impl Supervisor {
                         self.node.reporter.command(term.0, Report::Started { pid });
                         self.node.service.send_modify(|service| service.awaits_command = !checks.has_passed());
                     }
-                    Err(End::Exited(CommandExit::Code(0))) if !checks.has_passed() => return EndReason::Unchecked,
+                    Err(End::Exited(exit)) if !checks.has_passed() => return EndReason::Unchecked(exit),
                     Err(end) => return EndReason::Command(end),
                 },
                 verdict = checks.next() => match verdict {

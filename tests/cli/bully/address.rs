@@ -11,7 +11,9 @@ use tempfile::TempDir;
 
 use crate::common::net::Net;
 use crate::common::system::{has_ipv6, has_linux};
-use crate::common::{ProcessResult, Server, bully_elect, data_dir, eventually, inside, run, throughout, within};
+use crate::common::{
+    Process, ProcessResult, Server, bully_elect, data_dir, eventually, inside, run, throughout, within,
+};
 
 const ADDRESS: &str = "10.99.0.100";
 const ADDRESS_V6: &str = "fd00:99::100";
@@ -92,6 +94,14 @@ impl Hosts {
         });
     }
 
+    /// Gives each node the interface `public`, whose carrier is the interface `cable`.
+    fn add_public_links(&self) {
+        for host in 1..=3 {
+            self.net.ip(host, "link add public up type veth peer name cable");
+            self.net.ip(host, "link set cable up");
+        }
+    }
+
     fn set_check(&self, host: u8, passes: bool) {
         let file = self.dir.path().join(format!("broken{host}"));
         if passes { fs::remove_file(file).unwrap() } else { fs::write(file, "").unwrap() }
@@ -156,10 +166,7 @@ fn address_leaves_an_unhealthy_node_only_for_a_healthy_one() {
     let flags =
         ["--address", "10.98.0.100/24@public", "--check", check, "--check-interval", "100ms", "--timeout", "6s"];
     let Some(mut hosts) = Hosts::new(&flags) else { return };
-    for host in 1..=3 {
-        hosts.net.ip(host, "link add public up type veth peer name cable");
-        hosts.net.ip(host, "link set cable up");
-    }
+    hosts.add_public_links();
     hosts.set_check(2, false);
     hosts.start_all();
     hosts.wait_for_move(PUBLIC, 1, 3);
@@ -237,4 +244,51 @@ fn command_and_address_outlast_a_stall_of_three_seconds() {
 
     hosts.net.cut(3);
     hosts.wait_for_move(ADDRESS, 3, 2);
+}
+
+#[test]
+fn successor_waits_for_an_address_that_could_not_be_removed() {
+    let Some(mut hosts) = Hosts::new(&["--address", "10.98.0.100@public", "--grace=500ms", "--", "sleep", "1000"])
+    else {
+        return;
+    };
+    hosts.add_public_links();
+    hosts.start_all();
+    hosts.running[&3].process.out.event("command_started");
+    hosts.net.ip(3, "link set public down");
+    hosts.net.ip(3, "link set public name renamed");
+    let _move = Process::start(hosts.command(CLIENT, &["move", "2", "--node", "10.99.0.1:7101"]));
+    hosts.wait_for_move(PUBLIC, 3, 2);
+}
+
+#[test]
+fn end_of_a_shared_outage_moves_nothing() {
+    // The check of the leader is slow, so the followers are healthy first.
+    let check = "! [ -e broken$NETBELT_ID ] && { [ $NETBELT_ID != 3 ] || sleep 1; }";
+    let flags =
+        ["--address", ADDRESS, "--check", check, "--check-interval=100ms", "--check-timeout=1m", "--timeout=6s"];
+    let Some(mut hosts) = Hosts::new(&flags) else { return };
+    hosts.start_all();
+    hosts.wait_for_move(ADDRESS, 1, 3);
+    for host in 1..=3 {
+        hosts.set_check(host, false);
+        hosts.wait_for_fitness(host, "failing");
+    }
+    hosts.set_check(3, true);
+    eventually("a passed check", || hosts.status(3)["checkFailure"].as_null().ok_or("none"));
+    hosts.set_check(2, true);
+    hosts.wait_for_fitness(3, "healthy");
+    assert!(hosts.has(3, ADDRESS));
+}
+
+#[test]
+fn command_inherits_no_capability_of_the_addresses() {
+    let Some(hosts) = Hosts::new(&[]) else { return };
+    let mut node = bully_elect();
+    node.args(["--id", "1", "--address", ADDRESS, "--", "grep", "CapAmb", "/proc/self/status"]);
+    let capabilities = "+net_admin,+net_raw,+net_bind_service";
+    let mut setpriv = Command::new("setpriv");
+    setpriv.args(["--inh-caps", capabilities, "--ambient-caps", capabilities]);
+    let output = run(hosts.net.on(1, &inside(setpriv, &node))).expect(0).stdout;
+    assert!(output.contains("CapAmb:\t0000000000000400"), "only CAP_NET_BIND_SERVICE must remain: {output}");
 }

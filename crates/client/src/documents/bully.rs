@@ -63,6 +63,11 @@ pub struct BullyStatus {
     pub addresses: Option<Vec<IpAddr>>,
     /// True if the node leads, holds its addresses, and runs a command that has passed its check.
     pub serves: bool,
+    /// False if the node reaches no majority, or may not vote yet. 0.8.0 does not send it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub electable: Option<bool>,
+    /// True if the node asks a lower-ranked leader to step down.
+    pub takes_over: bool,
     #[serde(flatten)]
     pub health: Health,
     /// Problems that need an operator's attention even if a leader is known.
@@ -76,12 +81,6 @@ impl BullyStatus {
         let of_old_node = if self.failed_runs.is_some() { Fitness::Healthy } else { Fitness::TieBreaker };
         let fitness = self.fitness.unwrap_or(of_old_node);
         if self.check_failure.is_some() { fitness.max(Fitness::Failing) } else { fitness }
-    }
-
-    /// Returns true if the node reaches enough peers to win an election.
-    pub fn can_win(&self) -> bool {
-        let alive = self.peers.iter().filter(|peer| peer.alive == Some(true)).count();
-        !self.quorum || 2 * (alive + 1) > self.peers.len() + 1
     }
 }
 

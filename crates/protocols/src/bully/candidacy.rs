@@ -9,6 +9,9 @@ use super::state::{Bully, Role};
 use super::types::Id;
 use crate::protocol::Effects;
 
+/// It must outlast the longest planned handover.
+const SUCCESSOR_LIFETIME: Duration = Duration::from_mins(10);
+
 impl Bully {
     /// Steps down at the application's request. The node then starts no election for the duration `rest`, or for the time that its peers
     /// need to elect a new leader, whichever is longer.
@@ -37,10 +40,15 @@ impl Bully {
         }
     }
 
-    pub(super) fn postpone(&mut self, now: Time, rest: Duration, out: &mut Effects<Self>) {
+    /// A candidate continues, because it may have told a lower-ranked node to wait for it.
+    pub(super) fn postpone(&mut self, now: Time, rest: Duration) {
         self.rest_until = self.rest_until.max(now + rest);
-        if let Role::Candidate { reason, .. } = self.role {
-            self.schedule_election(now, reason, out);
+    }
+
+    /// Forgets a successor to which the leader has never handed over.
+    pub(super) fn expire_successor(&mut self, now: Time) {
+        if !matches!(self.role, Role::Leader { .. }) {
+            self.successor.take_if(|(_, since)| now.since(*since) >= SUCCESSOR_LIFETIME);
         }
     }
 
@@ -49,7 +57,7 @@ impl Bully {
             self.rest_until = now;
             self.successor = None;
         } else if self.peers.contains_key(&successor) {
-            self.successor = Some(successor);
+            self.successor = Some((successor, now));
             if self.config.drains {
                 self.begin_draining(out);
             } else {

@@ -124,7 +124,7 @@ impl Config {
     }
 
     /// Returns true if this node asks a lower-ranked leader to step down.
-    pub(super) const fn takes_over(&self) -> bool {
+    pub const fn takes_over(&self) -> bool {
         !self.sticky && self.may_take_over
     }
 

@@ -47,6 +47,7 @@ impl Bully {
     /// Sends heartbeats to all peers, and marks timed-out peers as down (procedure Check in Garcia-Molina 1982).
     pub(super) fn on_heartbeat_timer(&mut self, now: Time, out: &mut Effects<Self>) {
         self.age_measurements(now);
+        self.expire_successor(now);
         let interval = self.heartbeat_interval();
         out.set_timer(Timer::Heartbeat, interval..=interval);
         self.review_links(now);
@@ -250,7 +251,9 @@ impl Bully {
             // Without a known leader, the term may be a later one than the sender has led.
             self.released_term = if releases { leader.map(|(_, term)| term) } else { None };
             // The waits after a start, a resignation and an election make room for a leader, and that leader has left.
-            self.no_election_until = self.no_election_until.min(now);
+            if !mutant!("bully_release_ends_no_wait") {
+                self.no_election_until = self.no_election_until.min(now);
+            }
             self.last_election = None;
             self.schedule_election(now, reason, out);
             self.offer_pre_votes(now, out);

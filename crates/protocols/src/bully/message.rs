@@ -119,16 +119,17 @@ pub struct Promise {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Makes the leader step down. The former leader then waits at least one timeout before it starts an election. A node that is not the
-    /// leader ignores this command.
+    /// Makes the leader step down. The former leader then starts no election for one timeout, or until its successor has stepped down.
+    /// Another node ignores this command.
     Resign,
     /// Reports that the leader's child process was stopped or keeps failing. The leader steps down. Another node only rests.
     Lose {
         /// Time during which the node starts no election, but still votes. It replaces an earlier rest, unless it is zero. A leader
-        /// always waits at least one timeout.
+        /// also waits as after [`Command::Resign`].
         rest: Duration,
     },
-    /// Starts no election for at least the time `rest`, because a peer is in a better state. Does not affect a leader.
+    /// Starts no election for at least the time `rest`, because a peer is in a better state. Does not affect a leader or a
+    /// running election.
     Postpone { rest: Duration },
     /// Leaves the next election to `successor`, and ends the rest of that node. A leader hands over, so give it this command last.
     Prefer { successor: Id },
@@ -172,7 +173,7 @@ pub enum Timer {
     /// - follower: the wait for the leader's heartbeat
     /// - candidate: the wait for responses
     /// - leader: the lease
-    /// - former leader: the grace period
+    /// - former leader: the wait for the end of its child process and its addresses
     Silence,
 }
 

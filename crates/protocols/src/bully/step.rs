@@ -28,7 +28,7 @@ impl Protocol for Bully {
             Input::Elapsed(Timer::Silence) => self.on_election_timeout(now, out),
             Input::Requested(Command::Resign) => self.resign(now, Reason::Resigned, Duration::ZERO, out),
             Input::Requested(Command::Lose { rest }) => self.on_command_lost(now, rest, out),
-            Input::Requested(Command::Postpone { rest }) => self.postpone(now, rest, out),
+            Input::Requested(Command::Postpone { rest }) => self.postpone(now, rest),
             Input::Requested(Command::Prefer { successor }) => self.prefer(now, successor, out),
             Input::Requested(Command::Wait { longest_timeout }) => self.config.longest_timeout = longest_timeout,
             Input::Requested(Command::ForgoTakeovers) => self.config.may_take_over = false,

@@ -32,8 +32,8 @@ const WAKE_UP_TIME: Duration = Duration::from_millis(20);
 const ANNOUNCEMENT_BURST: Duration = Duration::from_secs(10);
 const BURST_INTERVAL: Duration = Duration::from_secs(1);
 const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_secs(5);
-/// A follower cannot try an address again, so its failure counts for this long.
-const FAILURE_MEMORY: Duration = Duration::from_secs(30);
+/// An address that cannot be added for this long makes the node unhealthy. A follower cannot try it again, so that lasts.
+const FAILURE_DELAY: Duration = Duration::from_secs(1);
 
 /// Why this node cannot serve an address, if it cannot.
 pub(crate) type LinkFault = Option<String>;
@@ -58,7 +58,15 @@ enum Order {
 impl Holder {
     pub(crate) fn start(placement: Placement, context: HolderContext) -> io::Result<Self> {
         let Placement { network, addresses } = placement;
-        let worker = Worker { network, addresses, context, tenure: None, failure: None };
+        let worker = Worker {
+            network,
+            addresses,
+            context,
+            tenure: None,
+            failure: None,
+            has_carriers: true,
+            leftover_until: None,
+        };
         let (orders, received) = mpsc::channel();
         threads::spawn("address", move || worker.run(&received))?;
         Ok(Self(orders))
@@ -84,8 +92,11 @@ struct Worker {
     addresses: Vec<Floating>,
     context: HolderContext,
     tenure: Option<Tenure>,
-    /// The latest failure to add an address, and its time.
+    /// Why an address cannot be added, and since when.
     failure: Option<(String, Instant)>,
+    has_carriers: bool,
+    /// After a failed removal: the time by which the kernel has removed the addresses.
+    leftover_until: Option<Instant>,
 }
 
 /// The state from [`Order::Hold`] until [`Order::Release`].
@@ -150,22 +161,27 @@ impl Worker {
     }
 
     fn poll(&mut self) {
-        let (interfaces, mut fault) = self.find_interfaces();
+        let (interfaces, carrier_fault) = self.find_interfaces();
+        let has_regained_carriers = carrier_fault.is_none() && !self.has_carriers;
+        self.has_carriers = carrier_fault.is_none();
+        if has_regained_carriers {
+            self.failure = None; // the interface may have been repaired
+        }
         if let Some(mut tenure) = self.tenure.take() {
             let has_lapsed = Instant::now() >= tenure.expires;
-            if has_lapsed || (fault.is_none() && self.context.link_fault.borrow().is_some()) {
+            if has_lapsed || has_regained_carriers {
                 tenure.restart_announcements();
             }
             if let Some(held) = self.renew(&mut tenure, &interfaces) {
-                self.announce(&mut tenure, &interfaces);
+                self.announce(&mut tenure, &interfaces, &held);
                 self.publish(held);
-            } else if has_lapsed {
+            } else if Instant::now() >= tenure.expires {
                 self.publish(Vec::new());
             }
             self.tenure = Some(tenure);
         }
-        self.failure.take_if(|(_, at)| at.elapsed() >= FAILURE_MEMORY);
-        fault = fault.or_else(|| self.failure.as_ref().map(|(why, _)| why.clone()));
+        let lasting_failure = self.failure.as_ref().filter(|(_, since)| since.elapsed() >= FAILURE_DELAY);
+        let fault = carrier_fault.or_else(|| lasting_failure.map(|(why, _)| why.clone()));
         self.context.link_fault.send_if_modified(|before| std::mem::replace(before, fault.clone()) != fault);
     }
 
@@ -218,8 +234,11 @@ impl Worker {
             match self.network.add(interface, *subnet, lifetime.as_secs() as u32) {
                 Ok(()) => held.push(subnet.ip),
                 Err(error) => {
-                    self.failure =
-                        Some((format!("{} cannot be added to {}: {error}", subnet.ip, interface.name), Instant::now()));
+                    let why = format!(
+                        "{} cannot be added to {}: {error}. Fix that, and restart this node",
+                        subnet.ip, interface.name
+                    );
+                    self.failure.get_or_insert((why, Instant::now()));
                 }
             }
         }
@@ -229,7 +248,7 @@ impl Worker {
         held
     }
 
-    fn announce(&self, tenure: &mut Tenure, interfaces: &[Option<Interface>]) {
+    fn announce(&self, tenure: &mut Tenure, interfaces: &[Option<Interface>], held: &[IpAddr]) {
         let now = Instant::now();
         if now < tenure.next_announcement {
             return;
@@ -237,6 +256,7 @@ impl Worker {
         tenure.next_announcement = now + if now < tenure.burst_until { BURST_INTERVAL } else { ANNOUNCEMENT_INTERVAL };
         for (Floating { subnet, .. }, interface) in self.addresses.iter().zip(interfaces) {
             if let Some(interface) = interface.as_ref().filter(|interface| interface.has_carrier)
+                && held.contains(&subnet.ip)
                 && let Err(error) = self.network.announce(interface, subnet.ip)
             {
                 tracing::warn!("cannot announce {} on {}: {error}", subnet.ip, interface.name);
@@ -244,10 +264,17 @@ impl Worker {
         }
     }
 
+    /// Returns true if the addresses are gone. After a failure, each call tries again until they have expired.
     fn release(&mut self) -> bool {
-        let is_clean = self.tenure.take().is_none() || self.remove();
+        if let Some(tenure) = self.tenure.take() {
+            self.leftover_until = Some(tenure.expires.max(Instant::now()) + KERNEL_DELAY);
+            self.failure.take_if(|(_, since)| since.elapsed() < FAILURE_DELAY);
+        }
+        if self.leftover_until.is_some_and(|until| Instant::now() >= until || self.remove()) {
+            self.leftover_until = None;
+        }
         self.publish(Vec::new());
-        is_clean
+        self.leftover_until.is_none()
     }
 
     /// Returns true if all addresses are gone.
@@ -282,7 +309,10 @@ impl Worker {
                 self.context.reporter.address(subnet.ip, interface, is_held);
             }
         }
-        self.context.service.send_modify(|service| service.addresses = Some(held));
+        self.context.service.send_modify(|service| {
+            service.awaits_addresses = held.len() < self.addresses.len();
+            service.addresses = Some(held);
+        });
     }
 }
 

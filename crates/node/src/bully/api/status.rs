@@ -55,6 +55,8 @@ pub struct ServiceState {
     pub awaits_command: bool,
     /// The addresses that the node holds now. `None` if it has none to hold.
     pub addresses: Option<Vec<IpAddr>>,
+    /// True if the node has addresses that it does not hold now.
+    pub awaits_addresses: bool,
     pub is_stopping: bool,
 }
 
@@ -92,7 +94,6 @@ impl Monitored<Bully> for NodeInfo {
             }
         };
         let service = self.service.borrow().clone();
-        let lacks_addresses = service.addresses.as_ref().is_some_and(Vec::is_empty);
         BullyStatus {
             standing: Standing {
                 node_id: Some(Name::Number(self.id.0)),
@@ -112,7 +113,9 @@ impl Monitored<Bully> for NodeInfo {
             promised: machine.promise().map(|promise| Promised { term: promise.term.0, to: promise.to.0 }),
             command: *self.command.borrow(),
             fitness: Some(service.overall_fitness()),
-            serves: self.is_leader(machine) && !service.awaits_command && !lacks_addresses,
+            serves: self.is_leader(machine) && !service.awaits_command && !service.awaits_addresses,
+            electable: Some(machine.is_electable()),
+            takes_over: config.takes_over(),
             failed_runs: service.failed_runs,
             check_failure: service.check_failure,
             addresses: service.addresses,

@@ -161,3 +161,12 @@ fn lone_sticky_node_waits_for_no_leader() {
     fire_timeout(&mut node, 500);
     assert_eq!(node.role(), RoleName::Leader);
 }
+
+#[test]
+fn candidate_waits_only_briefly_for_a_leader_that_has_restarted() {
+    let mut node = follower(2);
+    receive(&mut node, 8000, 3, 1, Body::Alive);
+    let wait = Duration::from_millis(500);
+    let effects = fire_timeout(&mut node, 9000);
+    assert!(effects.iter().any(|effect| matches!(effect, Effect::SetTimer(_, range) if *range == (wait..=2 * wait))));
+}
