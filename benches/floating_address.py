@@ -5,7 +5,7 @@ Three network namespaces share a bridge with a client, and each runs nginx. Afte
 without a good reply, and the time for which two nodes have the address. Both programs have their default times, and the same check. Each
 run has its own namespaces, so several can wait at once. Exits with 1 if bully-elect has had two holders.
 
-Needs root, iproute2, nginx and curl. Skips keepalived if it is missing.
+Needs root, iproute2, nftables, nginx and curl. Skips keepalived if it is missing.
 """
 
 import argparse
@@ -47,11 +47,11 @@ vrrp_script service {{
     rise 2
 }}
 vrrp_instance address {{
-    interface eth0
+    interface {link}
     virtual_router_id 1
     priority {priority}
     virtual_ipaddress {{
-        {address}
+        {address} dev eth0
     }}
     track_script {{
         service
@@ -72,6 +72,7 @@ class Site:
         self.prefix, self.prefix_length = NETWORKS[family]
         self.address = f"{self.prefix}100"
         self.peer_prefix = "198.51.100." if has_second_network else self.prefix
+        self.link = "eth1" if has_second_network else "eth0"
         self.electors: dict[int, subprocess.Popen[bytes]] = {}
         self.services: dict[int, subprocess.Popen[bytes]] = {}
         ip("link add public up type bridge mcast_snooping 0", "link add private up type bridge")
@@ -81,7 +82,7 @@ class Site:
         for node in NODES:
             ip(f"netns add h{node}", f"link add port{node} up master public type veth peer eth0 netns h{node}")
             ip(f"link add back{node} up master private type veth peer eth1 netns h{node}")
-            inside = f"""echo 0 >/proc/sys/net/ipv6/conf/eth0/accept_dad; for link in lo eth0 eth1; do ip link set $link up; done
+            inside = f"""for link in lo eth0 eth1; do echo 0 >/proc/sys/net/ipv6/conf/$link/accept_dad; ip link set $link up; done
                 ip address add {self.prefix}{node}/{self.prefix_length} dev eth0; ip address add 198.51.100.{node}/24 dev eth1"""
             self.spawn(node, "sh", "-ec", inside).wait()
         # /proc shows the addresses of a namespace through any of its processes.
@@ -109,7 +110,7 @@ class Site:
             self.electors[node] = self.spawn(node, f"{BIN}/bully-elect", *options, "--address", address, "--check", CHECK)
         else:
             settings = Path(f"keepalived{node}.conf").resolve()
-            settings.write_text(KEEPALIVED.format(check=CHECK, priority=100 + node, address=address))
+            settings.write_text(KEEPALIVED.format(check=CHECK, link=self.link, priority=100 + node, address=address))
             files = [f"--use-file={settings}", f"--pid={settings}.pid", f"--vrrp_pid={settings}.vrrp"]
             self.electors[node] = self.spawn(node, "keepalived", "--dont-fork", "--log-console", "--vrrp", *files)
 
@@ -157,10 +158,11 @@ class Site:
         ip(*(f"link set port{node} master public" for node in NODES))
 
     def stop_without_announcements(self) -> None:
-        ip("link set client type bridge_slave bcast_flood off mcast_flood off")
+        rule = "oifname client ether daddr & 01:00:00:00:00:00 != 00:00:00:00:00:00 drop"
+        subprocess.run(["nft", f"table bridge loss {{ chain frames {{ type filter hook forward priority 0; {rule}; }}; }}"], check=True)
         self.stop()
         time.sleep(4.8)
-        ip("link set client type bridge_slave bcast_flood on mcast_flood on")
+        subprocess.run(["nft", "delete table bridge loss"], check=True)
 
     def signal_all(self, number: int) -> None:
         for process in (self.electors[LEADER], self.services[LEADER]):

@@ -44,7 +44,7 @@ pub(super) struct WaitOptions {
 
 pub(super) const TABLE: StatusTable = StatusTable {
     fields: "nodeId role term leaderId peers netbelt protocol rule quorum sticky heartbeatMs timeoutMs graceMs \
-             command health warnings leaderForMs electionReason lastFsyncUs",
+             command fitness serves electable takesOver health warnings leaderForMs electionReason lastFsyncUs",
     id_width: 6,
     columns: &[("ALIVE", 20, console::Alignment::Left)],
     cells: |status| {

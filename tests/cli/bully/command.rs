@@ -180,7 +180,7 @@ fn never_two_at_once(flags: &[&str], faults: &[Fault], check: fn(&[(u64, u64)]))
     let seed = std::env::var("NETBELT_SEED").ok().map_or(1, |seed| seed.parse().expect("a number"));
     let rounds = std::env::var("NETBELT_ROUNDS").ok().map_or(faults.len(), |rounds| rounds.parse().expect("a number"));
     let has_leases = !flags.contains(&"--no-quorum");
-    let electors = Electors::of(3, &[&TIMES[..], &["--stop-timeout", "1s"], flags].concat());
+    let electors = Electors::of(3, &[&TIMES[..], &["--take-over", "--stop-timeout", "1s"], flags].concat());
     let (_programs, command) = write_command(electors.dir());
     let mut electors = electors.with_command(&[command.to_str().unwrap()]).started();
     let stall_meter = StallMeter::start();
@@ -374,7 +374,7 @@ fn command_fails_to_start_if_interpreter_is_missing() {
 
 #[test]
 fn leader_steps_down_if_its_command_cannot_start() {
-    let electors = Electors::of(2, &[&TIMES[..], &["--restart", "--no-quorum"]].concat());
+    let electors = Electors::of(2, &[&TIMES[..], &["--restart", "--no-quorum", "--take-over"]].concat());
     let programs = program_dir();
     let service = programs.path().join("service");
     let mut electors = electors.with_command(&[service.to_str().unwrap()]);
@@ -428,7 +428,7 @@ fn leader_steps_down_if_command_supervisor_is_killed() {
 #[test]
 fn leader_does_not_yield_to_unreachable_node() {
     let command = ["sh", "-c", "echo $NETBELT_ID >>log; exec sleep 1000"];
-    let mut electors = Electors::of(3, &electors::TIMES).with_command(&command).started();
+    let mut electors = Electors::of(3, &electors::TIMES).with_flag("--take-over").with_command(&command).started();
     electors.wait_for(3);
     electors.kill(3);
     electors.wait_for(2);

@@ -211,8 +211,8 @@ fn assert_rejects_newcomers(flags: &[&str]) {
         &electors.addr(3).to_string(),
         "an id of its own",
     ]);
-    let slower = ["--id", "3", "--heartbeat", "100ms", "--timeout", "3s", "--grace", "300ms"];
-    newcomer(&slower).expect_stderr(&["the settings of 3 are not those of", "timeout is 3s there and 2s here"]);
+    let slower = ["--id", "3", "--heartbeat", "200ms", "--timeout", "2s", "--grace", "300ms"];
+    newcomer(&slower).expect_stderr(&["the settings of 3 are not those of", "heartbeat is 200ms there and 100ms here"]);
     newcomer(&[&["--id", "3", "--rule", "lowest"][..], &TIMES].concat())
         .expect_stderr(&["rule is lowest there and highest here"]);
     newcomer(&[&["--id", "4"][..], &TIMES].concat())
@@ -220,6 +220,10 @@ fn assert_rejects_newcomers(flags: &[&str]) {
     if !flags.contains(&"--no-quorum") {
         return;
     }
+    let longer = ["--id", "3", "--heartbeat", "100ms", "--timeout", "3s", "--grace", "300ms"];
+    newcomer(&longer).expect_stderr(&["timeout is 3s there and 2s here"]);
+    newcomer(&[&["--id", "3"][..], &TIMES, &["--sticky"]].concat())
+        .expect_stderr(&["pass --sticky or --take-over to all nodes"]);
     let mut swapped = bully_elect();
     let wrong = [format!("1={}", electors.addr(2)), format!("2={}", electors.addr(1))];
     swapped.args(["--id", "3", "--listen", "127.0.0.1:0", "--peer", &wrong[0], "--peer", &wrong[1]]).args(flags);
@@ -229,12 +233,12 @@ fn assert_rejects_newcomers(flags: &[&str]) {
 
 #[test]
 fn node_exits_if_its_id_belongs_to_another_node() {
-    let mut electors = Electors::of(2, &flags(&["--no-quorum"])).with_command(&["sleep", "1000"]);
+    let mut electors = Electors::of(2, &flags(&["--no-quorum", "--take-over"])).with_command(&["sleep", "1000"]);
     electors.start(1);
     let mut twin = bully_elect();
     twin.args(["--id", "2", "--listen", "127.0.0.1:0", "--json", "--peer", &format!("1={}", electors.addr(1))])
         .args(TIMES);
-    twin.args(["--no-quorum", "--", "sleep", "1000"]);
+    twin.args(["--no-quorum", "--take-over", "--", "sleep", "1000"]);
     let mut twin = Process::start(twin);
     electors.start(2);
     assert_eq!(twin.wait_for_exit().code(), Some(5));

@@ -62,7 +62,8 @@ impl Electors {
     /// Starts all nodes, and waits until each is connected to all others. Before that, a crash has the effect of a partition.
     #[track_caller]
     pub(crate) fn started(mut self) -> Self {
-        for id in self.ids() {
+        // A sticky leader would stay, so the highest node must not come late.
+        for id in self.ids().into_iter().rev() {
             self.start(id);
         }
         for id in self.ids() {

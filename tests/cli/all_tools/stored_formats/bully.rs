@@ -20,7 +20,8 @@ fn assert_electors_open(sample: &str) {
 
 #[test]
 fn bully_elect_stays_standby_after_stored_failures() {
-    let mut electors = Electors::of(2, &TIMES).with_flag("--no-quorum").with_command(&["sleep", "600"]);
+    let mut electors =
+        Electors::of(2, &TIMES).with_flag("--no-quorum").with_flag("--take-over").with_command(&["sleep", "600"]);
     unpack("0.4.0/failing", electors.dir());
     electors.start(1);
     electors.wait_for(1);
