@@ -84,7 +84,8 @@ class Site:
             ip(f"link add back{node} up master private type veth peer eth1 netns h{node}")
             inside = f"""for link in lo eth0 eth1; do echo 0 >/proc/sys/net/ipv6/conf/$link/accept_dad; ip link set $link up; done
                 ip address add {self.prefix}{node}/{self.prefix_length} dev eth0; ip address add 198.51.100.{node}/24 dev eth1"""
-            self.spawn(node, "sh", "-ec", inside).wait()
+            # A namespace inherits the host's forwarding, with which the old holder would pass the client's packets on.
+            self.spawn(node, "sh", "-ec", f"echo 0 >/proc/sys/net/ipv4/ip_forward; {inside}").wait()
         # /proc shows the addresses of a namespace through any of its processes.
         self.witnesses = {node: self.spawn(node, "sleep", "infinity").pid for node in NODES}
         for node in NODES:
