@@ -217,7 +217,7 @@ fn never_two_at_once(flags: &[&str], faults: &[Fault], check: fn(&[(u64, u64)]))
                 signal(u32::try_from(pid).unwrap(), "KILL");
                 assert_eq!(electors.node_mut(best).process.wait_for_exit().code(), Some(128 + 9), "{name}");
                 electors.kill(best);
-                // After a second failure, the node would not take over.
+                // After a failed run, the node would not take over.
                 let _ = fs::remove_file(electors.dir().join(format!("{best}.bully/failed-runs")));
             }
         }
@@ -227,12 +227,11 @@ fn never_two_at_once(flags: &[&str], faults: &[Fault], check: fn(&[(u64, u64)]))
             Fault::Stop => electors.node(best).process.signal("CONT"),
             Fault::Cut => electors.cut(best, &[]),
             Fault::Kill | Fault::End | Fault::KillCommand => electors.start(best),
-            // A standby would not take over.
-            Fault::KillGuard | Fault::StopGuard if electors.status(best).unwrap()["failedRuns"] == 2 => {
+            // After a failed run, the node would not take over.
+            Fault::KillGuard | Fault::StopGuard => {
                 assert_eq!(electors.stop(best), Some(0), "{name}");
                 electors.start(best);
             }
-            Fault::KillGuard | Fault::StopGuard => {}
         }
         let longest_stall = stall_meter.take_longest_stall();
         let is_slow = !has_leases && longest_stall > TIMEOUT / 2;

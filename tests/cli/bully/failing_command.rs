@@ -70,7 +70,8 @@ fn check_move(flags: &[&str], attempts: usize) {
     assert!(!warns(&electors, 1));
     let mut status = bully_elect();
     status.args(["status", &electors.addr(3).to_string()]);
-    assert_eq!(run(status).expect(0).stdout.contains("the command has failed"), attempts > 1);
+    // Without `--restart`, the node gets no second attempt, which would make it a standby.
+    assert!(attempts == 1 || run(status).expect(0).stdout.contains("the command has failed"));
     repair(&electors, 3);
     assert_eq!(electors.stop(3), Some(0));
     supervise(&mut electors, "the return of the repaired node", |all| runs(all, 3) && !warns(all, 3));
