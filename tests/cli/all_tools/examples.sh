@@ -127,7 +127,7 @@ replica_cluster() {
 bully_cluster() {
     rule=$(has /leader && echo lowest || echo highest)
     for n in 3 2 1; do
-        serve bully-elect --id "$n" --listen "127.0.0.1:710$n" --rule "$rule" --peer 1=127.0.0.1:7101,2=127.0.0.1:7102,3=127.0.0.1:7103
+        serve bully-elect --id "$n" --listen "127.0.0.1:710$n" --rule "$rule" --peer 1=127.0.0.1:7101,2=127.0.0.1:7102,3=127.0.0.1:7103 "$@"
     done
     bully-elect wait 127.0.0.1:7101 --timeout 1m
 }
@@ -185,6 +185,8 @@ stand_ins() {
     *f8.jsonl*) cp "$root/crates/sim/tests/protocols/simulation/scripts/figure-8.netsim" . && replay figure-8 ;;
     'raft-node dump'*) serve raft-node --id n1 && raft-ctl set a 1 && kill $! && wait $! ;;
     *--join\ 127* | *'raft-node restore'* | *etcdutl*) raft_cluster ;;
+    *--address*) ip address flush dev eth0 && ip address add 192.0.2.1/24 dev eth0 ;;
+    'bully-elect move'*) bully_cluster --sticky ;;
     *--id* | NODE_ID=*) raft-node keygen --out belt.key && program "$bin/my-service" 'exec sleep 600' ;;
     *:4001* | *:4002* | *.replica*) replica_cluster ;;
     *:7101*) bully_cluster ;;
