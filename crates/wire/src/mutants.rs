@@ -113,6 +113,7 @@ pub const NAMES: &[&str] = &[
     "bully_releases_before_addresses_expire",
     "bully_yields_to_candidate",
     "bully_ignores_successor",
+    "bully_asks_only_once",
     "bully_waits_for_exited_peer",
     "bully_release_ends_no_wait",
     "bully_sticky_leader_answers_takeover",

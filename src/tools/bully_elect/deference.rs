@@ -48,12 +48,9 @@ pub(super) async fn defer_to_fitter_peers(
 /// Returns true if a node with the fitness `own` leaves the leadership to `peer`.
 fn gives_way(own: Fitness, leads: bool, peer: &BullyStatus) -> bool {
     let rank = peer.rank();
-    let is_fitter = match (own, leads) {
-        (Fitness::TieBreaker, _) => rank < own,
-        // If no node is healthy, a move interrupts the clients for nothing.
-        (_, true) => rank == Fitness::Healthy,
-        (_, false) => rank < own || (peer.standing.role == "leader" && rank != Fitness::TieBreaker),
-    };
+    // Only a fitter node takes over from a leader, because any other move interrupts the clients for nothing.
+    let keeps_service = !leads && own != Fitness::TieBreaker && peer.standing.role == "leader" && rank == own;
+    let is_fitter = rank < own || keeps_service;
     is_fitter && peer.electable != Some(false)
 }
 
@@ -71,10 +68,11 @@ mod tests {
             (Failing, true, json!({ "fitness": "healthy" }), true),
             (Failing, true, json!({ "fitness": "healthy", "checkFailure": "exit code 7" }), false),
             (Failing, true, json!({ "fitness": "healthy", "electable": false }), false),
-            (NoCarrier, true, json!({ "fitness": "failing" }), false),
+            (NoCarrier, true, json!({ "fitness": "failing" }), true),
+            (NoCarrier, true, json!({ "fitness": "no-carrier" }), false),
             (NoCarrier, false, json!({ "fitness": "failing" }), true),
             (Failing, false, json!({ "fitness": "failing" }), false),
-            (Failing, false, json!({ "fitness": "no-carrier", "role": "leader" }), true),
+            (Failing, false, json!({ "fitness": "failing", "role": "leader" }), true),
             (NoCarrier, false, json!({ "fitness": "tie-breaker", "role": "leader" }), false),
             (TieBreaker, true, json!({ "fitness": "no-carrier" }), true),
             (TieBreaker, true, json!({ "failedRuns": 3 }), true),

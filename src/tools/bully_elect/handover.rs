@@ -64,7 +64,7 @@ pub(super) async fn run(options: &MoveOptions, output: &Output) -> Result<(), Fa
 async fn hand_over(client: &Client, options: &MoveOptions, progress: &mut String) -> Result<(Id, u64), Failure> {
     let nodes = find_nodes(client, &options.node).await?;
     let leaders = nodes.iter().filter(|(_, node)| node.status.standing.role == "leader");
-    let Some((&leader, _)) = leaders.max_by_key(|(_, node)| node.status.standing.term) else {
+    let Some((&leader, first)) = leaders.max_by_key(|(_, node)| node.status.standing.term) else {
         return Err(Failure::new(Kind::NoLeader, "no node that answers is the leader: see bully-elect status"));
     };
     let successor = choose(&nodes, leader, options.successor).map_err(|why| Failure::new(Kind::No, why))?;
@@ -80,7 +80,7 @@ async fn hand_over(client: &Client, options: &MoveOptions, progress: &mut String
             Ok(status) if read::<BullyStatus>(&status.json).serves => return Ok((successor, status.term)),
             Ok(status) if status.is_leader() => *progress = format!("node {successor} leads, but does not serve yet"),
             Ok(status) => match status.leader {
-                Some(other) if other != leader.to_string() => {
+                Some(other) if other != leader.to_string() || status.term > first.status.standing.term => {
                     return Err(Failure::new(
                         Kind::No,
                         format!("node {other} leads instead of node {successor}: see the log of that node"),
@@ -131,7 +131,12 @@ fn choose(nodes: &Nodes, leader: Id, wanted: Option<Id>) -> Result<Id, String> {
             Fitness::Healthy => {}
             Fitness::TieBreaker if is_lesson => {}
             Fitness::TieBreaker => return Some(format!("node {id} has neither a command nor an address")),
-            Fitness::Failing => return Some(format!("node {id} fails its check, or is a standby")),
+            Fitness::Failing if status.failed_runs > Some(0) => {
+                return Some(format!(
+                    "the command has failed on node {id}: restart that node, or after a shared outage wait a minute"
+                ));
+            }
+            Fitness::Failing => return Some(format!("node {id} fails its check, or has not passed it twice yet")),
             Fitness::NoCarrier => return Some(format!("node {id} cannot use the interface of an address")),
         }
         let takes_over = |other: Id, node: &Node| {
@@ -151,7 +156,11 @@ fn choose(nodes: &Nodes, leader: Id, wanted: Option<Id>) -> Result<Id, String> {
                 followers.reverse();
             }
             followers.iter().copied().find(|id| obstacle(*id).is_none()).ok_or_else(|| {
-                followers.first().and_then(|id| obstacle(*id)).unwrap_or_else(|| "no other node runs".to_owned())
+                let why = followers.first().and_then(|id| obstacle(*id));
+                why.map_or_else(
+                    || "no other node runs".to_owned(),
+                    |why| format!("no follower can take over, as {why}"),
+                )
             })
         }
     }

@@ -11,7 +11,7 @@ use netbelt_wire::defaults::DRAIN;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::address::{Holder, HolderContext, Placement};
+use super::address::{AddressOption, Holder, HolderContext, Placement};
 use super::args::{Args, NAME};
 use super::deference::defer_to_fitter_peers;
 use super::failures::Failures;
@@ -74,6 +74,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         machine: bully::Config { may_take_over: !failures.has_failed(), ..args.config() },
         has_fixed_timeout: args.times.has_fixed_timeout(),
         peers: args.others().map(|(id, addr)| (id, addr.to_owned())).collect(),
+        addresses: args.addresses.iter().map(AddressOption::ip).collect(),
         stores_votes: args.stores_votes(),
         first_term: Term(args.first_term.unwrap_or(0)),
         faults: (args.delay, args.loss),

@@ -23,7 +23,7 @@ pub(super) struct TimeOptions {
     #[arg(long, value_name = "DURATION", value_parser = args::duration)]
     timeout: Option<Duration>,
     /// Time that CMD has to exit after its node stops being the leader. Shortly before the end of this time, CMD gets SIGKILL [default:
-    /// 500ms, or 3400ms if --timeout defaults to 8s]
+    /// 500ms; 3400ms if --timeout defaults to 8s; 100ms with only addresses and default times]
     #[arg(long, value_name = "DURATION", value_parser = args::duration_or_zero)]
     grace: Option<Duration>,
 }
@@ -77,7 +77,7 @@ impl TimeOptions {
         if timeout >= needed {
             return Ok(());
         }
-        let needed = humantime::format_duration(needed);
-        Err(Failure::usage(format!("an address would expire between two heartbeats: raise --timeout to {needed}")))
+        let needed = needed.as_millis();
+        Err(Failure::usage(format!("an address would expire between two heartbeats: raise --timeout to {needed}ms")))
     }
 }

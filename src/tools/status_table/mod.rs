@@ -9,7 +9,7 @@ pub(super) use layout::{Column, Table, grid};
 use netbelt_base::escape::escaped;
 use netbelt_cli::signals::interruptible;
 use netbelt_cli::{Failure, Kind, Output, args};
-use netbelt_client::documents::{BullyStatus, read};
+use netbelt_client::documents::{BullyStatus, Fitness, read};
 use netbelt_client::{Error, Status};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -101,7 +101,7 @@ impl StatusTable {
             cells.extend(self.columns[1..].iter().map(|_| String::new()));
             return (cells, "-".to_owned());
         };
-        let health = if is_long(&status.health) { "see below".to_owned() } else { cell(Some(&status.health)) };
+        let health = if is_long(&status.health) { "see below".to_owned() } else { health_cell(status) };
         let first = [&status.id, addr, &status.role, &status.term.to_string()].map(|text| escaped(text).into_owned());
         (first.into_iter().chain([cell(status.leader.as_ref())]).chain((self.cells)(status)).collect(), health)
     }
@@ -113,16 +113,27 @@ pub(super) fn cell(value: Option<impl Display>) -> String {
     escaped(text.as_deref().unwrap_or("-")).into_owned()
 }
 
+/// An elector that knows its leader can still be unfit to lead.
+fn health_cell(status: &Status) -> String {
+    match read::<BullyStatus>(&status.json).fitness {
+        Some(Fitness::Failing) if status.can_work => "failing".to_owned(),
+        Some(Fitness::NoCarrier) if status.can_work => "no-carrier".to_owned(),
+        Some(_) | None => cell(Some(&status.health)),
+    }
+}
+
+fn shows_warnings(elector: &BullyStatus) -> bool {
+    elector.failed_runs > Some(0) || elector.addresses.is_some()
+}
+
 fn is_long(health: &str) -> bool {
     health.chars().count() > HEALTH_WIDTH
 }
 
-/// Returns a line to print below the table if the node is unreachable, its command fails, or its health message is too long for the table.
+/// Returns a line to print below the table if the node is unreachable, its service has a warning, or its health message is too long for the table.
 fn details(addr: &str, answer: &Result<Status, Error>) -> Option<String> {
     match answer {
-        Ok(Status { id, warnings, json, .. })
-            if read::<BullyStatus>(json).failed_runs > Some(0) && !warnings.is_empty() =>
-        {
+        Ok(Status { id, warnings, json, .. }) if shows_warnings(&read(json)) && !warnings.is_empty() => {
             Some(format!("{} at {addr}: {}", escaped(id), escaped(&warnings.join("; "))))
         }
         Ok(Status { id, health, .. }) => {

@@ -172,6 +172,8 @@ fn address_leaves_an_unhealthy_node_only_for_a_healthy_one() {
     hosts.wait_for_move(PUBLIC, 1, 3);
     assert!(hosts.addresses(3).contains("10.98.0.100/24"), "the interface lacks the prefix");
     assert!(hosts.wait_for_fitness(2, "failing")["warnings"].to_string().contains("its check fails (exit code 1)"));
+    let table = hosts.client(&["status", "10.99.0.2:7101"]).expect(0).stdout;
+    assert!(table.contains("failing") && table.contains("its check fails"), "{table}");
     hosts.client(&["move", "2", "--node", "10.99.0.1:7101"]).expect(1).expect_stderr(&["node 2 fails its check"]);
 
     hosts.net.ip(3, "link set cable down");
@@ -211,7 +213,7 @@ fn address_that_cannot_be_held_fails_the_start() {
         ("--address 10.97.0.100/24", 6, "no interface has an address in the network"),
         ("--address 10.99.0.100@eth7", 6, "there is no interface 'eth7'"),
         ("--address 10.99.0.100 --address 10.99.0.100/24", 2, "twice"),
-        ("--address 10.99.0.100 --timeout 2s", 2, "raise --timeout to 2s 500ms"),
+        ("--address 10.99.0.100 --timeout 2s", 2, "raise --timeout to 2500ms"),
     ] {
         let words: Vec<_> = ["--id", "1"].into_iter().chain(options.split(' ')).collect();
         run(hosts.command(1, &words)).expect(code).expect_stderr(&[text]);
@@ -247,7 +249,7 @@ fn command_and_address_outlast_a_stall_of_three_seconds() {
 }
 
 #[test]
-fn successor_waits_for_an_address_that_could_not_be_removed() {
+fn renamed_interface_loses_the_address_before_the_successor_adds_it() {
     let Some(mut hosts) = Hosts::new(&["--address", "10.98.0.100@public", "--grace=500ms", "--", "sleep", "1000"])
     else {
         return;
@@ -291,4 +293,21 @@ fn command_inherits_no_capability_of_the_addresses() {
     setpriv.args(["--inh-caps", capabilities, "--ambient-caps", capabilities]);
     let output = run(hosts.net.on(1, &inside(setpriv, &node))).expect(0).stdout;
     assert!(output.contains("CapAmb:\t0000000000000400"), "only CAP_NET_BIND_SERVICE must remain: {output}");
+}
+
+#[test]
+fn nodes_with_different_addresses_warn() {
+    let Some(mut hosts) = Hosts::new(&["--address", ADDRESS]) else { return };
+    hosts.start(1);
+    hosts.start(2);
+    hosts.flags = vec!["--address=10.99.0.101".to_owned()];
+    hosts.start(3);
+    eventually("a warning", || {
+        let table = hosts.client(&["status", "10.99.0.1:7101"]).stdout;
+        if table.contains("node 3 has the addresses 10.99.0.101, but this node has 10.99.0.100") {
+            Ok(())
+        } else {
+            Err(table)
+        }
+    });
 }

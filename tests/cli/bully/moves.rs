@@ -95,3 +95,14 @@ fn defaults_depend_on_what_the_node_runs() {
         assert_eq!(found, (&times.0.into(), &times.1.into(), &times.2.into()), "{flags:?} {command:?}");
     }
 }
+
+#[test]
+fn move_fails_at_once_if_the_service_comes_back() {
+    let service = ["sh", "-c", "[ $NETBELT_ID != 1 ] && exec sleep 1000"];
+    // The check keeps a run that fails at once from counting as serving.
+    let flags = [&TIMES[..], &["--restart", "--check", "true"]].concat();
+    let electors = Electors::of(3, &flags).with_command(&service).started();
+    electors.wait_for(3);
+    move_to(&electors, &["1"]).expect(1).expect_stderr(&["leads instead of node 1"]);
+    move_to(&electors, &["1"]).expect(1).expect_stderr(&["the command has failed on node 1"]);
+}

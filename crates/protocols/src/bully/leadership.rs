@@ -55,6 +55,7 @@ impl Bully {
             self.step_down(now, Reason::LostQuorum, out);
         }
         self.broadcast_heartbeat(now, out);
+        self.repeat_requests(now, out);
         let timeout = self.peer_timeout();
         for (id, peer) in &mut self.peers {
             if peer.is_alive && now.since(peer.last_contact) >= timeout {

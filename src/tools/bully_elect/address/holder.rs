@@ -20,6 +20,8 @@ use super::placement::{Floating, MAX_LIFETIME, Placement};
 use crate::guard::protocol::Moment;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The interval while the lease is too old for a renewal. After a stall, the addresses have only a moment left.
+const HURRIED_INTERVAL: Duration = Duration::from_millis(20);
 /// Linux counts lifetimes in whole seconds.
 const MIN_LIFETIME: Duration = Duration::from_secs(1);
 /// Linux removes an address this late if another address has changed just before.
@@ -154,6 +156,9 @@ impl Worker {
     /// Ends before the last moment at which the lease allows a renewal, because the addresses then outlast the longest stall.
     fn pause(&self) -> Duration {
         let Some(tenure) = &self.tenure else { return POLL_INTERVAL };
+        if lifetime(tenure.time_left()).is_none() {
+            return HURRIED_INTERVAL;
+        }
         let until_last_renewal =
             tenure.time_left().checked_sub(MIN_LIFETIME + KERNEL_DELAY + RENEWAL_TIME + WAKE_UP_TIME);
         let until_announcement = tenure.next_announcement.checked_duration_since(Instant::now());
@@ -280,18 +285,10 @@ impl Worker {
     /// Returns true if all addresses are gone.
     fn remove(&mut self) -> bool {
         let mut is_clean = true;
-        for Floating { subnet, interface: name } in &self.addresses {
-            let removed = match self.network.interface(name) {
-                Ok(Some(interface)) => self.network.remove(&interface, *subnet),
-                // A renamed interface still has the address.
-                Ok(None) => Err(io::ErrorKind::NotFound.into()),
-                Err(error) => Err(error),
-            };
-            if let Err(error) = removed {
-                tracing::warn!(
-                    "cannot remove {} from {name}, so the next leader waits until it expires: {error}",
-                    subnet.ip
-                );
+        for floating in &self.addresses {
+            if let Err(error) = remove(&mut self.network, floating) {
+                let ip = floating.subnet.ip;
+                tracing::warn!("cannot remove {ip}, so the next leader waits until it expires: {error}");
                 is_clean = false;
             }
         }
@@ -314,6 +311,17 @@ impl Worker {
             service.addresses = Some(held);
         });
     }
+}
+
+fn remove(network: &mut Network, floating: &Floating) -> io::Result<()> {
+    let mut interface = network.interface(&floating.interface)?;
+    // A renamed interface still has the address.
+    if interface.is_none()
+        && let Some(assignment) = network.assignments()?.iter().find(|assignment| assignment.subnet == floating.subnet)
+    {
+        interface = network.interface_at(assignment.interface)?;
+    }
+    interface.map_or(Ok(()), |interface| network.remove(&interface, floating.subnet))
 }
 
 #[cfg(test)]

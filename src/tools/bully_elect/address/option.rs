@@ -13,6 +13,12 @@ pub(crate) struct AddressOption {
     pub(super) interface: Option<String>,
 }
 
+impl AddressOption {
+    pub(crate) const fn ip(&self) -> IpAddr {
+        self.subnet.ip
+    }
+}
+
 impl FromStr for AddressOption {
     type Err = String;
 
@@ -28,7 +34,19 @@ impl FromStr for AddressOption {
         if let Some(prefix) = prefix {
             let bits = subnet.prefix;
             let prefix = prefix.parse().ok().filter(|prefix| (1..=bits).contains(prefix));
-            subnet.prefix = prefix.ok_or_else(|| format!("write a prefix length from 1 to {bits}"))?;
+            subnet.prefix = prefix.ok_or_else(|| {
+                format!("write a prefix length from 1 to {bits}, and an interface as in {ip}/24@eth0")
+            })?;
+        }
+        if let IpAddr::V4(ip) = ip
+            && subnet.prefix < 31
+        {
+            let host_bits = u32::MAX >> subnet.prefix;
+            if [0, host_bits].contains(&(ip.to_bits() & host_bits)) {
+                return Err(format!(
+                    "{ip} is the address of the network, or its broadcast address: write that of a host"
+                ));
+            }
         }
         if interface.is_some_and(|name| !(1..=MAX_INTERFACE_NAME).contains(&name.len())) {
             return Err(format!(
@@ -58,9 +76,18 @@ mod tests {
 
     #[test]
     fn unusable_address_is_rejected() {
-        for text in
-            ["", "www", "192.0.2.100/33", "192.0.2.100/0", "192.0.2.100@", "0.0.0.0", "::1", "::ffff:192.0.2.100"]
-        {
+        for text in [
+            "",
+            "www",
+            "192.0.2.100/33",
+            "192.0.2.100/0",
+            "192.0.2.100@",
+            "192.0.2.0/24",
+            "192.0.2.255/24",
+            "0.0.0.0",
+            "::1",
+            "::ffff:192.0.2.100",
+        ] {
             assert!(text.parse::<AddressOption>().is_err(), "{text}");
         }
     }

@@ -16,7 +16,7 @@ use crate::identity::data_dir;
 use crate::metrics;
 use crate::metrics::{NodeMetrics, gauge};
 use crate::net::writer::DiskMetrics;
-use crate::peering::roster::Roster;
+use crate::peering::roster::{ADDRESSES, Roster};
 
 /// Node state that is kept outside the Bully state machine.
 #[derive(Clone, Debug)]
@@ -163,6 +163,7 @@ impl NodeInfo {
             .chain(self.roster.key_warning())
             .chain(self.disk.as_ref().and_then(|disk| disk.space()?.warning(0)))
             .chain(self.service.borrow().warnings())
+            .chain(self.roster.warnings_of_setting(ADDRESSES))
             .chain(timeout_warning(machine))
             .chain(vote_warning(machine))
             .collect()

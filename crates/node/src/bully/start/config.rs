@@ -1,6 +1,7 @@
 //! The configuration of a node of the bully election.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use netbelt_client::documents::CommandState;
@@ -14,6 +15,8 @@ pub struct Config {
     /// True if the user has set the timeout, which then does not follow the network.
     pub has_fixed_timeout: bool,
     pub peers: BTreeMap<Id, String>,
+    /// The floating addresses.
+    pub addresses: BTreeSet<IpAddr>,
     /// False if the node needs no data directory: it runs without a quorum, or is alone.
     pub stores_votes: bool,
     /// Lead only in terms above this one.

@@ -4,11 +4,10 @@ mod config;
 mod recovery;
 mod timeouts;
 
-use std::collections::BTreeMap;
 use std::future;
 use std::sync::Arc;
 
-use netbelt_protocols::bully::{self, Bully, Event, Id, Term};
+use netbelt_protocols::bully::{Bully, Event, Id, Term};
 use netbelt_wire::defaults::CONNECT_TIMEOUT;
 use tokio::time::Instant;
 
@@ -22,7 +21,7 @@ use crate::net::advertise::ServerAddress;
 use crate::net::driver::{Driver, Handle};
 use crate::net::fault_injection::FaultyTransport;
 use crate::net::links::Links;
-use crate::peering::roster::{MAY_DIFFER, Settings};
+use crate::peering::roster::{ADDRESSES, MAY_DIFFER, Settings};
 use crate::runtime::error::{Error, entropy};
 use crate::runtime::reach::warn_if_unreachable;
 use crate::runtime::site::{Node, Site};
@@ -40,6 +39,7 @@ pub fn start(
     if config.has_fixed_timeout {
         machine.fix_timeouts();
     }
+    let shared_settings = shared_settings(&config);
     let Config { machine: settings, peers, faults: (delay, loss), command, service, .. } = config;
     let known = memory.as_ref().map(|memory| Arc::clone(&memory.known));
     let (writer, disk) = writer.unzip();
@@ -47,8 +47,7 @@ pub fn start(
     let feed = Feed::default();
     let tasks = site.tasks();
     let addrs = peers.iter().map(|(id, addr)| (name_of(*id), addr.clone())).collect();
-    let mut roster =
-        site.roster::<BullyProtocol>(shared_settings(&settings, &peers), addrs, known.clone(), links.clone())?;
+    let mut roster = site.roster::<BullyProtocol>(shared_settings, addrs, known.clone(), links.clone())?;
     let mut publisher = Publisher::new(feed.clone(), settings.id, settings.rule, machine.term());
     let on_event = move |event: Event| {
         if let (Some(known), Event::Leader { term, .. }) = (&known, event) {
@@ -123,7 +122,7 @@ pub fn start(
 }
 
 /// Returns the settings that the nodes compare.
-fn shared_settings(config: &bully::Config, peers: &BTreeMap<Id, String>) -> Settings {
+fn shared_settings(Config { machine: config, peers, addresses, .. }: &Config) -> Settings {
     let mut nodes: Vec<_> = peers.keys().chain([&config.id]).collect();
     nodes.sort_unstable();
     let nodes: Vec<_> = nodes.into_iter().map(Id::to_string).collect();
@@ -138,6 +137,10 @@ fn shared_settings(config: &bully::Config, peers: &BTreeMap<Id, String>) -> Sett
     ]);
     if config.quorum {
         settings.0.push((MAY_DIFFER, "sticky,timeout,grace".to_owned()));
+    }
+    if !addresses.is_empty() {
+        let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
+        settings.0.push((ADDRESSES, addresses.join(",")));
     }
     settings
 }

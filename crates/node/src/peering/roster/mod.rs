@@ -41,8 +41,8 @@ pub(crate) use self::histories::Heard;
 pub use self::protocol::RosterProtocol;
 pub use self::reports::{NameLookup, PeerReport};
 use self::settings::NAMES;
+pub(crate) use self::settings::{ADDRESSES, MAY_DIFFER, SettingsListener};
 pub use self::settings::{CHANGES, MAJORITY, Settings};
-pub(crate) use self::settings::{MAY_DIFFER, SettingsListener};
 use super::dial_outcome::{DUPLICATE, DialOutcome, UNKNOWN_NODE, rejection_in};
 use super::handshake::{self, Handshake};
 use super::hello::hello_in;
@@ -124,6 +124,8 @@ impl View {
 struct PeerState {
     /// The random id that the peer sent when it last connected to this node. The id changes when the peer restarts.
     incoming_boot: Option<RandomId>,
+    /// The settings that it sent then.
+    settings: String,
     /// The reason why the peer rejects this node, if it does.
     remote_rejection: Option<String>,
     /// The reason why this node rejects the peer, if it does.
@@ -405,6 +407,17 @@ impl<S: RosterProtocol> Roster<S> {
         self.peers().iter().map(report).collect()
     }
 
+    /// Returns a warning for each peer that has another value of the setting `name`. A node without that setting does not count.
+    pub(crate) fn warnings_of_setting(&self, name: &str) -> Vec<String> {
+        let Some((_, own)) = self.settings.0.iter().find(|(key, _)| *key == name) else { return Vec::new() };
+        let warning = |(peer, state): (&NodeId, &PeerState)| {
+            let theirs = *settings::parse(&state.settings).get(name)?;
+            (theirs != own)
+                .then(|| format!("node {peer} has the {name} {}, but this node has {own}", theirs.escape_debug()))
+        };
+        self.state().iter().filter_map(warning).collect()
+    }
+
     /// Returns the reason why this node cannot join the cluster yet, such as a rejection by a peer.
     pub fn refusal(&self) -> Option<String> {
         let of_known = self.wait().or_else(|| self.known.as_ref()?.refusal());
@@ -674,6 +687,7 @@ impl<S: RosterProtocol> Admission for Roster<S> {
         self.introduce(&mut own);
         self.update_peer(from, |peer| {
             peer.incoming_boot = Some(intro.boot);
+            peer.settings.clone_from(&intro.settings);
             peer.local_rejection = None;
         });
         // A different boot id means that the peer has restarted since this node dialled it. Forget the boot id of the old process.

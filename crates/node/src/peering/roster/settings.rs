@@ -20,6 +20,9 @@ const NEVER_CHANGES: [&str; 3] = ["nodes", NAMES, "rule"];
 /// If both nodes have a setting with this key, the settings in its value may differ. Unlike [`CHANGES`], 0.8.0 ignores it.
 pub(crate) const MAY_DIFFER: &str = "may-differ";
 
+/// Key of the setting that lists the floating addresses. It may differ, so that nodes can get a further one in turn.
+pub(crate) const ADDRESSES: &str = "addresses";
+
 /// Learns the settings of each peer, before any of its messages arrives.
 pub(crate) trait SettingsListener: Send + Sync {
     /// An error rejects the peer for now.
@@ -61,8 +64,9 @@ impl Settings {
         let theirs = parse(theirs);
         let own_list = self.0.iter().find(|(name, _)| *name == MAY_DIFFER).map_or("", |(_, list)| list);
         let lists = [own_list, theirs.get(MAY_DIFFER).unwrap_or(&"")];
-        let may_differ =
-            |name: &str| name == MAY_DIFFER || lists.iter().all(|list| list.split(',').any(|one| one == name));
+        let may_differ = |name: &str| {
+            [MAY_DIFFER, ADDRESSES].contains(&name) || lists.iter().all(|list| list.split(',').any(|one| one == name))
+        };
         let changes = self.0.iter().any(|(name, _)| *name == CHANGES) || theirs.contains_key(CHANGES);
         let differs = |(name, ours): &(&str, String)| match theirs.get(name) {
             _ if changes && !NEVER_CHANGES.contains(name) => None,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::super::{Body, Bully, Command, Config, Event, Id, Promise, Reason, RoleName, Term};
+use super::super::{Body, Bully, Command, Config, Event, Id, Promise, Reason, RoleName, Term, Timer};
 use super::rules::{at, coordinator, events, fire_timeout, node, quorum, receive, sent, step};
 use crate::protocol::{Effect, Effects, Input, Observation, Protocol};
 
@@ -169,4 +169,16 @@ fn candidate_waits_only_briefly_for_a_leader_that_has_restarted() {
     let wait = Duration::from_millis(500);
     let effects = fire_timeout(&mut node, 9000);
     assert!(effects.iter().any(|effect| matches!(effect, Effect::SetTimer(_, range) if *range == (wait..=2 * wait))));
+}
+
+#[test]
+fn sticky_candidate_repeats_its_requests_with_each_heartbeat() {
+    let mut node = follower(2);
+    let heartbeat = |node: &mut Bully, ms| sent(&step(node, ms, Input::Elapsed(Timer::Heartbeat)));
+    receive(&mut node, 200, 1, 1, RELEASED);
+    receive(&mut node, 210, 1, 1, Body::Willing);
+    assert_eq!(heartbeat(&mut node, 500), [(3, Body::Election)]);
+    receive(&mut node, 510, 3, 1, Body::Willing);
+    let claim = Body::Claim { sent: at(1000) };
+    assert_eq!(heartbeat(&mut node, 1000), [(1, claim), (3, claim)]);
 }

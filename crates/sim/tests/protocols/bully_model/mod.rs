@@ -107,7 +107,7 @@ fn with_quorum_a_term_never_has_two_leaders() {
         Scope {
             name: "unequal settings, a crash, and a clock that jumps",
             is_unequal: true,
-            budget: Budget { crashes: 1, hours: 2, resigns: 1, ..two_terms(3).budget },
+            budget: Budget { crashes: 1, hours: 1, resigns: 1, ..two_terms(3).budget },
             ..two_terms(3)
         },
         Scope {

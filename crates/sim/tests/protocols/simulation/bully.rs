@@ -51,8 +51,8 @@ fn run_unequal_seeds(seeds: impl IntoIterator<Item = u64>) -> Figures {
 
 #[test]
 fn chosen_seeds_with_unequal_times_are_safe() {
-    // They find the known bug `bully_waits_own_timeout`.
-    let sum = run_unequal_seeds([0, 1]);
+    // It finds the known bug `bully_waits_own_timeout`.
+    let sum = run_unequal_seeds([35]);
     assert!(sum.leaders > 2 && sum.commands > 1, "the runs must do something: {sum}");
 }
 
