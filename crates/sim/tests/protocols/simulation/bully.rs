@@ -23,7 +23,7 @@ fn run_seeds(seeds: impl IntoIterator<Item = u64>) -> Figures {
 #[test]
 fn chosen_seeds_of_bully_simulation_are_safe() {
     // Each seed is the first to find one of the known bugs `bully_*`.
-    let sum = run_seeds([0, 1, 8, 9, 13, 23, 24, 35, 62, 86, 91, 163]);
+    let sum = run_seeds([0, 1, 5, 9, 10, 33, 36, 38, 91, 183, 234]);
     assert!(sum.leaders > 5 && sum.commands > 3, "the runs must do something: {sum}");
 }
 
@@ -52,7 +52,7 @@ fn run_unequal_seeds(seeds: impl IntoIterator<Item = u64>) -> Figures {
 #[test]
 fn chosen_seeds_with_unequal_times_are_safe() {
     // It finds the known bug `bully_waits_own_timeout`.
-    let sum = run_unequal_seeds([35]);
+    let sum = run_unequal_seeds([20]);
     assert!(sum.leaders > 2 && sum.commands > 1, "the runs must do something: {sum}");
 }
 
