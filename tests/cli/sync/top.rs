@@ -15,13 +15,16 @@ fn top_subcommand_shows_peers_and_conflicts() {
     save(&folder.dir(0), &[("a", "1")]);
     folder.agree_on(&[("a", "1")]);
     let terminal = Terminal::open(folder.home.path());
+    // `sync-peer top` redraws only the lines that change, so the words can come in any order.
     let shows = |words: &[&str]| {
+        let mut seen = String::new();
         for word in words {
-            terminal.wait_for(word);
+            if !seen.contains(word) {
+                seen += &terminal.wait_for(word);
+            }
         }
     };
     terminal.send_keys("sync-peer top peer0\n");
-    // `sync-peer top` does not redraw unchanged lines, so wait for the words in the order in which they appear on the screen.
     shows(&["notes", "Peers", "in sync", "Events", "changed", "q closes this view"]);
     second.stop();
     shows(&["not connected"]);
