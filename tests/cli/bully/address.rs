@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use crate::common::net::Net;
 use crate::common::system::{has_ipv6, has_linux};
 use crate::common::{
-    Process, ProcessResult, Server, bully_elect, data_dir, eventually, inside, run, throughout, within,
+    Process, ProcessResult, Server, bully_elect, data_dir, eventually, has, inside, run, throughout, within,
 };
 
 const ADDRESS: &str = "10.99.0.100";
@@ -220,6 +220,9 @@ fn address_that_cannot_be_held_fails_the_start() {
     }
     assert!(hosts.has(1, "10.99.0.1"));
 
+    if !has(&["setpriv"]) {
+        return;
+    }
     for capability in ["-net_admin", "-net_raw"] {
         let mut node = bully_elect();
         node.args(["--id", "1", "--address", ADDRESS]);
@@ -285,6 +288,9 @@ fn end_of_a_shared_outage_moves_nothing() {
 
 #[test]
 fn command_inherits_no_capability_of_the_addresses() {
+    if !has(&["setpriv"]) {
+        return;
+    }
     let Some(hosts) = Hosts::new(&[]) else { return };
     let mut node = bully_elect();
     node.args(["--id", "1", "--address", ADDRESS, "--", "grep", "CapAmb", "/proc/self/status"]);

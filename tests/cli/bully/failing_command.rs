@@ -224,7 +224,9 @@ fn standbys_return_after_shared_outage() {
 fn node_whose_command_has_failed_takes_over_only_after_a_restart() {
     let mut electors = electors(&["--take-over"]);
     repair(&electors, 2);
-    supervise(&mut electors, "the command to run on 2", |all| starts(all, 3) > 0 && runs(all, 2));
+    // The process of node 3 that has failed exits only after the handover. Its successor has the stored failure.
+    let has_returned = |all: &Electors| all.status(3).is_ok_and(|status| status["takesOver"] == false);
+    supervise(&mut electors, "the command to run on 2", |all| has_returned(all) && runs(all, 2));
     repair(&electors, 3);
     let failed_starts = starts(&electors, 3);
     throughout(Duration::from_secs(4), || assert_eq!(starts(&electors, 3), failed_starts));
