@@ -9,4 +9,8 @@ https://*)
     export ETCDCTL_CERT="${ETCDCTL_CERT:-${ETCD_CERT_FILE:-}}" ETCDCTL_KEY="${ETCDCTL_KEY:-${ETCD_KEY_FILE:-}}"
     ;;
 esac
+password=${ETCD_ROOT_PASSWORD:-}
+[ -z "${ETCD_ROOT_PASSWORD_FILE:-}" ] || password=$(tr -d '\r' <"$ETCD_ROOT_PASSWORD_FILE")
+# The variable keeps the password off the command line.
+[ -z "$password" ] || [ -n "${ETCDCTL_USER:-}" ] || export ETCDCTL_USER="root:$password"
 exec etcdctl endpoint health

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use netbelt_cli::{Failure, Kind, OrFail, args, origin};
+use netbelt_client::Client;
 use netbelt_client::tls::{Key, KeyFileError, Keyring, server_addr};
 use netbelt_node::runtime::Site;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -130,7 +131,16 @@ async fn reload_at(mut hangups: Signal, keyring: Option<Arc<Keyring>>, paths: Ve
 }
 
 pub(super) fn read_keys(path: &Path) -> Result<Vec<Key>, Failure> {
-    Key::read_file(path).map_err(key_failure)
+    Key::read_file(path).map_err(|error| {
+        // A pipe cannot be read twice.
+        if path.is_file() && Client::new([""]).with_credentials_file(path).is_ok() {
+            return Failure::usage(format!(
+                "{} has the login of a user, and no key. Pass it as --credentials",
+                path.display()
+            ));
+        }
+        key_failure(error)
+    })
 }
 
 fn key_failure(error: KeyFileError) -> Failure {

@@ -91,6 +91,8 @@ pub enum Code {
     NotEmpty,
     TooFewCopies,
     KeyMismatch,
+    NoLogin,
+    NoPermission,
     OutcomeUnknown,
 }
 

@@ -15,7 +15,7 @@ pub fn with_bytes(mut object: Value, name: &str, bytes: &[u8]) -> Value {
 }
 
 /// Returns the bytes of a field, or `None` if the field is missing or null.
-pub(super) fn optional_bytes(object: &Value, name: &str) -> Result<Option<Bytes>, String> {
+pub fn optional_bytes(object: &Value, name: &str) -> Result<Option<Bytes>, String> {
     either(name, field(object, name)?, field(object, &format!("{name}_base64"))?)
 }
 

@@ -22,6 +22,8 @@ impl From<Error> for Failure {
             _ if error.is_key_mismatch() => Some(Code::KeyMismatch),
             _ if error.is_outcome_unknown() => Some(Code::OutcomeUnknown),
             Error::ConditionFailed(_) => Some(Code::ConditionFailed),
+            Error::NoLogin(_) => Some(Code::NoLogin),
+            Error::NoPermission(_) => Some(Code::NoPermission),
             Error::NoLease(_) => Some(Code::NoLease),
             Error::Compacted(_) | Error::Gone(_) => Some(Code::Compacted),
             _ => None,

@@ -23,6 +23,7 @@
 //! | task | start at |
 //! |---|---|
 //! | use a cluster with a key | [`Client::with_key_file`], [`Keyring`] |
+//! | log in as a user | [`Client::with_credentials_file`], [`Client::with_login`] |
 //! | read and write | [`Client::get`], [`Client::list`], [`Client::put`], [`Client::delete`] |
 //! | write on a condition | [`Client::compare_and_put`], [`Txn`] |
 //! | follow changes | [`Client::watch`] |
@@ -53,6 +54,7 @@ pub mod http;
 mod lease;
 mod liveness;
 mod lock;
+mod login;
 mod name;
 mod queue;
 #[doc(hidden)]
@@ -66,6 +68,9 @@ mod tests;
 pub mod tls;
 mod transfer;
 mod txn;
+#[doc(hidden)]
+#[allow(missing_docs, reason = "not part of the documented library")]
+pub mod users;
 #[doc(hidden)]
 pub mod view;
 mod watch;
@@ -84,6 +89,7 @@ pub use error::Error;
 pub use http::connection::ClientError;
 pub use lease::{Lease, LeaseId, Renewals};
 pub use lock::{Contender, Lock, LockOptions};
+pub use login::{CredentialsError, Login};
 #[doc(hidden)]
 pub use name::ClientName;
 use netbelt_os::lock::Mutex;
@@ -125,6 +131,8 @@ pub struct Client {
     pub status_timeout: Duration,
     /// The keys of the cluster, if its nodes require TLS.
     pub keyring: Option<Arc<Keyring>>,
+    /// The user of the requests. It replaces the token of the key.
+    pub login: Option<Login>,
     /// If true, a read returns the data of one node, which may be stale, and needs no leader. By default, reads are linearizable.
     pub stale: bool,
     /// A directory in which short-lived processes keep their idempotency keys, so that they count as one client.
@@ -153,6 +161,7 @@ impl Client {
             timeout: REQUEST_TIMEOUT,
             status_timeout: STATUS_TIMEOUT,
             keyring: None,
+            login: None,
             stale: false,
             state_dir: None,
             server: RAFT,

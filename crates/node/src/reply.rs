@@ -8,8 +8,9 @@ use std::task::{Context, Poll, Waker};
 
 use http_body_util::Full;
 use hyper::body::{Bytes, Frame, SizeHint};
-use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
+use hyper::header::{ALLOW, CONNECTION, CONTENT_TYPE, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use hyper::{Response, StatusCode};
+use netbelt_protocols::kv::request::Denial;
 use serde::Serialize;
 use tokio::sync::mpsc;
 
@@ -120,6 +121,33 @@ impl Refusal {
         self
     }
 
+    /// Also ends the connection, so that a refused caller does not keep a connection slot.
+    pub(crate) fn asking_for_login(mut self) -> Self {
+        self.0.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        for challenge in ["Basic realm=\"netbelt\"", "Bearer realm=\"netbelt\""] {
+            self.0.headers_mut().append(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
+        }
+        self
+    }
+
+    /// Returns the error for `denial`, with another message.
+    pub(crate) fn denied(denial: Denial, message: &str) -> Self {
+        let mut refusal = match denial {
+            Denial::NoLogin => Self::with_code(StatusCode::UNAUTHORIZED, "no_login", message).asking_for_login(),
+            Denial::InvalidLogin => {
+                Self::with_code(StatusCode::UNAUTHORIZED, "wrong_login", message).asking_for_login()
+            }
+            Denial::NoPermission => Self::with_code(StatusCode::FORBIDDEN, "no_permission", message),
+            Denial::Undecided => Self::unavailable(message).retry_after(1),
+        };
+        refusal.0.extensions_mut().insert(denial);
+        refusal
+    }
+
+    pub(crate) fn denial(&self) -> Option<Denial> {
+        self.0.extensions().get().copied()
+    }
+
     pub(crate) fn status(&self) -> StatusCode {
         self.0.status()
     }
@@ -136,6 +164,12 @@ impl Refusal {
 
     pub(crate) fn into_reply(self) -> Reply {
         *self.0
+    }
+}
+
+impl From<Denial> for Refusal {
+    fn from(denial: Denial) -> Self {
+        Self::denied(denial, &denial.to_string())
     }
 }
 

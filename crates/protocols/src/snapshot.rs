@@ -4,7 +4,7 @@ use bytes::TryGetError;
 use thiserror::Error;
 
 /// The newest snapshot format. The format is the first byte of a snapshot.
-pub const FORMAT: u8 = 4;
+pub const FORMAT: u8 = 5;
 
 /// Identifies an open point-in-time view of a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

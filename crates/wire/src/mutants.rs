@@ -86,6 +86,16 @@ pub const NAMES: &[&str] = &[
     "watch_streams_unlimited",
     // The layer between HTTP and the state machine.
     "refused_after_proposal",
+    // Users and roles.
+    "users_skip_nested_txn",
+    "users_open_range_is_one_key",
+    "users_condition_needs_no_read",
+    "users_lease_unchecked",
+    "users_old_password_counts",
+    "users_checked_only_on_arrival",
+    "users_trust_unsigned_entry",
+    "users_debug_for_all",
+    "users_watch_outlives_revocation",
     // Node identity.
     "wiped_node_votes",
     "wiped_node_taken",

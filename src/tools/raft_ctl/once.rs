@@ -37,7 +37,7 @@ const MAX_SILENCE: Duration = Duration::from_secs(2);
     round still runs or this round is too old, 3 no node or no leader answers,\n\
     124 lock lost")]
 pub(super) struct Options {
-    /// Name of the job
+    /// Name of the job. Its keys are under once/NAME, or for DIR/NAME under DIR/once/NAME
     #[arg(value_parser = name)]
     name: String,
     /// Length of a round, from the start of the runner's minute; it must be shorter than the time between two runs
@@ -55,10 +55,11 @@ pub(super) struct Options {
 }
 
 fn name(text: &str) -> Result<String, String> {
-    let is_valid = (1..=MAX_NAME_BYTES).contains(&text.len()) && !text.contains('/');
-    is_valid
-        .then(|| format!("once/{text}"))
-        .ok_or_else(|| format!("a name has 1 to {MAX_NAME_BYTES} bytes, and no slash"))
+    let (dir, job) = text.split_at(text.rfind('/').map_or(0, |slash| slash + 1));
+    if job.is_empty() || text.len() > MAX_NAME_BYTES {
+        return Err(format!("a name has 1 to {MAX_NAME_BYTES} bytes, and does not end with a slash"));
+    }
+    Ok(format!("{dir}once/{job}"))
 }
 
 /// Parses whole seconds.

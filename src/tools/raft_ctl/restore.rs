@@ -64,11 +64,16 @@ pub(super) async fn verify(options: &Verify, output: &Output) -> Result<(), Fail
     let summary = json!({
         "event": "summary", "file": file, "keys": keys, "leases": leases, "version": header.version,
         "cluster": header.cluster.map(RandomId), "dataBytes": memory, "stale": may_be_stale,
-        "mayLackLeases": contents.may_lack_leases,
+        "mayLackLeases": contents.may_lack_leases, "users": contents.users.users.len(),
     });
     output.result(&summary, || {
         let doubt = if may_be_stale { ", possibly stale" } else { "" };
-        format!("{file}: ok, {keys} keys, {leases} leases, version {}, {memory} bytes in memory{doubt}", header.version)
+        let users =
+            if contents.users.is_empty() { String::new() } else { format!(" {} users,", contents.users.users.len()) };
+        format!(
+            "{file}: ok, {keys} keys, {leases} leases,{users} version {}, {memory} bytes in memory{doubt}",
+            header.version
+        )
     })
 }
 

@@ -16,7 +16,7 @@ pub(super) struct CertificateFiles {
     /// Private key of --cert-file; etcd calls it --key-file
     #[arg(long, env = "NETBELT_CERT_KEY_FILE", value_name = "FILE", requires = "cert_file")]
     cert_key_file: Option<PathBuf>,
-    /// CAs whose certificates let a client read, write and administer
+    /// CAs whose certificates admit a client. With users, the common name is its user; otherwise it may do everything
     #[arg(long, env = "NETBELT_TRUSTED_CA_FILE", value_name = "FILE", requires = "cert_file")]
     trusted_ca_file: Option<PathBuf>,
 }

@@ -2,14 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use netbelt_base::helpers::unix_time;
 use netbelt_cli::helpers::entropy;
 use netbelt_cli::{Code, Failure, Kind, OrFail, Output, Tool};
 use netbelt_client::documents::stamped;
-use netbelt_client::tls::Keyring;
 use netbelt_client::{Client, Error};
 use netbelt_node::identity::data_dir::Remains;
 use netbelt_node::identity::random_id::{MemberAddr, RandomId};
@@ -33,7 +31,9 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
     let id = args.id();
     let dir = layout::locate(&args.data_dir(), false)?;
-    let keyring = args.peer_certificates.keyring()?.or(args.security.keys.keyring()?);
+    let mut client = args.peer_login.apply(client::new(&[String::new()], Args::NAME, &args.security.keys)?)?;
+    client.keyring = args.peer_certificates.keyring()?.or(client.keyring);
+    client.status_timeout = STATUS_TIMEOUT;
     let remains = Remains::take(&dir, Args::NAME, id.as_str()).map_err(data_dir_failure)?;
     let LogContents { machine, committed } = start::read(&remains).map_err(node_failure)?;
     let raft = machine.raft();
@@ -60,7 +60,7 @@ pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
         tracing::warn!("{id} was removed from its cluster, so later writes are missing");
     }
     others.retain(|name, _| *name != id && members.contains_key(name));
-    check_other_members(id, cluster, last, &others, keyring.as_ref()).await?;
+    check_other_members(id, cluster, last, &others, &client).await?;
 
     let new_cluster = RandomId(entropy()?);
     let incarnation = RandomId(entropy()?);
@@ -119,15 +119,13 @@ async fn check_other_members(
     cluster: RandomId,
     last: Position,
     others: &BTreeMap<NodeId, Vec<String>>,
-    keyring: Option<&Arc<Keyring>>,
+    client: &Client,
 ) -> Result<(), Failure> {
     let requests =
         others.iter().flat_map(|(name, addrs)| addrs.iter().map(move |addr| (name, addr))).map(|(name, addr)| {
-            let mut client = Client::new([addr]);
+            let client = client.clone();
             let addr = addr.clone();
             let name = *name;
-            client.status_timeout = STATUS_TIMEOUT;
-            client.keyring = keyring.cloned();
             (name, addr.clone(), tokio::spawn(async move { client.status(&addr).await }))
         });
     for (name, addr, answer) in requests.collect::<Vec<_>>() {
@@ -139,7 +137,7 @@ async fn check_other_members(
                     .code(code)
                     .context(format!("{name} or another server runs, but its data cannot be compared"))
                     .remedy(format!(
-                        ". If the members have certificates, pass --cacert, --cert and --key. Otherwise stop {name}, or if its address \
+                        ". If the members have certificates, pass --cacert, --cert and --key; if they have users, --credentials. Otherwise stop {name}, or if its address \
                          belongs to another server, replace it with --peer {name}=HOST:PORT"
                     )));
             }

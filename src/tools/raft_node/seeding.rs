@@ -13,6 +13,8 @@ use netbelt_node::raft::start::restored;
 use netbelt_protocols::kv::EncodedRequest;
 use netbelt_protocols::kv::exact_seed::ExactSeed;
 use netbelt_protocols::kv::record::Item;
+use netbelt_protocols::kv::request::MAX_USERS_BYTES;
+use netbelt_protocols::kv::users::Users;
 use netbelt_wire::versions::{LONG, skip_target};
 
 use crate::tools::backup_source;
@@ -30,7 +32,7 @@ pub(super) struct Choices {
     /// Raise kept revisions by exactly this many, and others by at least this many
     #[arg(long, value_name = "COUNT", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=MAX_BUMP))]
     bump_revision: u64,
-    /// Accept a snapshot of etcd with enabled authentication. Its users and roles are lost
+    /// Leave out the users and roles of the file, such as after the password of root is lost
     #[arg(long)]
     drop_users: bool,
     #[command(flatten)]
@@ -91,11 +93,7 @@ impl Source {
         let size = self.file.metadata().map_err(|error| refusal(&self.name, error.into()))?.len();
         if is_database(&self.file) {
             let snapshot = Snapshot::read(&self.name, self.file, hash.skip_hash_check, progress);
-            let Snapshot { seed, hash, has_authentication, own, .. } =
-                snapshot.map_err(|error| refusal(&self.name, error))?;
-            if has_authentication {
-                tracing::warn!("{} has authentication enabled, so a restore needs --drop-users", self.name);
-            }
+            let Snapshot { seed, hash, own, .. } = snapshot.map_err(|error| refusal(&self.name, error))?;
             warn_if_stale(&self.name, own.is_some_and(|own| own.may_be_stale));
             return Ok([hash.into(), seed.version + 1, seed.keys, size]);
         }
@@ -114,7 +112,8 @@ impl Source {
         }
         let mut backup =
             Box::new(Backup::new(self.name.clone(), self.file).skip_hash_check(choices.hash.skip_hash_check));
-        let contents = backup.verify_with(progress).map_err(of_restore)?;
+        let mut contents = backup.verify_with(progress).map_err(of_restore)?;
+        choose_users(&self.name, &mut contents.users, choices)?;
         let keys = contents.keys();
         let leases = contents.leases();
         let memory = contents.memory();
@@ -131,22 +130,30 @@ impl Source {
     fn verify_snapshot(self, choices: Choices, progress: Progress<'_>) -> Result<Seeding, Failure> {
         let Self { name, file } = self;
         let snapshot = Snapshot::read(&name, file, choices.hash.skip_hash_check, progress);
-        let Snapshot { seed, keys, memory, has_authentication, has_users, .. } =
-            snapshot.map_err(|error| refusal(&name, error))?;
-        if has_authentication && !choices.drop_users {
-            let why = format!(
-                "{name} has authentication enabled, but netbelt has no users and roles, so nothing was restored. Pass --drop-users, and \
-                 protect the cluster with client certificates or a key file"
-            );
-            return Err(Failure::new(Kind::No, why));
-        } else if has_users {
-            tracing::warn!(
-                "the users and roles in {name} are not restored, so every client can read and write all keys"
-            );
-        }
+        let Snapshot { mut seed, keys, memory, .. } = snapshot.map_err(|error| refusal(&name, error))?;
+        choose_users(&name, &mut seed.users, choices)?;
         let seed = bumped(seed, choices.bump_revision);
         Ok(Seeding { keys: seed.keys, leases: seed.leases.len(), memory, name, content: Content::Etcd { keys, seed } })
     }
+}
+
+/// Keeps the `users` of the file `name`, unless the operator drops them.
+fn choose_users(name: &str, users: &mut Users, choices: Choices) -> Result<(), Failure> {
+    if users.is_empty() {
+        return Ok(());
+    } else if choices.drop_users {
+        tracing::warn!("the users and roles in {name} are not restored, so every client can read and write all keys");
+        *users = Users::default();
+    } else if users.bytes() > MAX_USERS_BYTES {
+        let why = format!(
+            "the users and roles in {name} exceed {MAX_USERS_BYTES} bytes. Delete some of them, or pass --drop-users"
+        );
+        return Err(Failure::new(Kind::No, why));
+    } else {
+        let state = if users.is_enabled { "enabled" } else { "disabled" };
+        tracing::info!("restoring {} users and {} roles, which are {state}", users.users.len(), users.roles.len());
+    }
+    Ok(())
 }
 
 fn bumped(mut seed: ExactSeed, count: u64) -> ExactSeed {

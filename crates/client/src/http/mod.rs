@@ -29,3 +29,4 @@ pub const TRANSFER: HeaderName = HeaderName::from_static("netbelt-transfer");
 pub const RESUME_TIME: Duration = Duration::from_secs(60);
 /// The header that identifies a write, so that a client can retry the write safely.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
+pub(crate) const AUTHORIZATION: &str = "authorization";

@@ -65,16 +65,26 @@ pub enum KeyFileError {
 impl Key {
     /// Reads the keys of a key file. Fails if other users can read or change it.
     pub fn read_file(path: &Path) -> Result<Vec<Self>, KeyFileError> {
-        let unreadable = |source| KeyFileError::Io { path: path.to_owned(), source };
-        let file = File::open(path).map_err(unreadable)?;
-        let mode = file.metadata().map_err(unreadable)?.permissions().mode() & 0o777;
-        let text = text::read(file, MAX_FILE_BYTES).map_err(unreadable)?;
-        let keys = Self::parse_all(&text).map_err(|source| KeyFileError::Invalid { path: path.to_owned(), source })?;
+        let file = SecretFile::read(path).map_err(|source| KeyFileError::Io { path: path.to_owned(), source })?;
+        let keys =
+            Self::parse_all(&file.text).map_err(|source| KeyFileError::Invalid { path: path.to_owned(), source })?;
+        file.exposing_mode.map_or(Ok(keys), |mode| Err(KeyFileError::Exposed { path: path.to_owned(), mode }))
+    }
+}
+
+pub(crate) struct SecretFile {
+    pub(crate) text: Vec<u8>,
+    /// The mode of the file, if other users can read or change it.
+    pub(crate) exposing_mode: Option<u32>,
+}
+
+impl SecretFile {
+    pub(crate) fn read(path: &Path) -> io::Result<Self> {
+        let file = File::open(path)?;
+        let mode = file.metadata()?.permissions().mode() & 0o777;
+        let text = text::read(file, MAX_FILE_BYTES)?;
         let is_secret = path.canonicalize().is_ok_and(|path| SECRET_DIRS.iter().any(|dir| path.starts_with(dir)));
-        if mode & 0o066 != 0 && !is_secret {
-            return Err(KeyFileError::Exposed { path: path.to_owned(), mode });
-        }
-        Ok(keys)
+        Ok(Self { text, exposing_mode: (mode & 0o066 != 0 && !is_secret).then_some(mode) })
     }
 }
 

@@ -71,6 +71,13 @@ impl Key {
         if keys.is_empty() { Err(KeyError::Empty) } else { Ok(keys) }
     }
 
+    /// Returns the keys of which `text` has the certificates. They verify nodes, and have no token.
+    pub(crate) fn parse_authorities(text: &[u8]) -> Result<Vec<Self>, KeyError> {
+        let sections = pem::parse_many(text).map_err(|_| KeyError::Damaged)?;
+        let certificates = sections.into_iter().filter(|section| section.tag() == CERTIFICATE);
+        certificates.map(|section| Self::of_authority(section.into_contents().into())).collect()
+    }
+
     /// Returns eight hexadecimal digits that identify the key in messages. They are no secret.
     pub fn name(&self) -> &str {
         &self.name
@@ -134,13 +141,18 @@ impl Key {
         private_key: Option<KeyPair>,
         token: String,
     ) -> Result<Self, KeyError> {
-        let anchor = webpki::anchor_from_trusted_cert(&certificate).map_err(|_| KeyError::Damaged)?.to_owned();
-        let name = key_name(&anchor.subject).ok_or(KeyError::Foreign)?;
-        let belongs = |key: &KeyPair| anchor.subject_public_key_info.ends_with(key.public_key_raw());
+        let authority = Self::of_authority(certificate)?;
+        let belongs = |key: &KeyPair| authority.anchor.subject_public_key_info.ends_with(key.public_key_raw());
         if token.len() < 2 * TOKEN_BYTES || !private_key.as_ref().is_none_or(belongs) {
             return Err(KeyError::Damaged);
         }
-        Ok(Self { name, certificate, anchor, private_key, token })
+        Ok(Self { private_key, token, ..authority })
+    }
+
+    fn of_authority(certificate: CertificateDer<'static>) -> Result<Self, KeyError> {
+        let anchor = webpki::anchor_from_trusted_cert(&certificate).map_err(|_| KeyError::Damaged)?.to_owned();
+        let name = key_name(&anchor.subject).ok_or(KeyError::Foreign)?;
+        Ok(Self { name, certificate, anchor, private_key: None, token: String::new() })
     }
 
     fn of_sections(sections: &[Pem]) -> Result<Self, KeyError> {

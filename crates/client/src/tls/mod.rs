@@ -22,6 +22,7 @@ mod verify;
 #[doc(hidden)]
 pub use certified::Certified;
 pub use files::KeyFileError;
+pub(crate) use files::SecretFile;
 #[doc(hidden)]
 pub use files::server_addr;
 pub use key::{Key, KeyError};

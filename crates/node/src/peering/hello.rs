@@ -7,7 +7,8 @@
 //! netbelt-state: begun          "begun" if the sender has data, or "new" if it has none yet, see founding
 //! netbelt-knows: 70.. 17        the receiver's data directory id and latest boot number, if the sender has stored them
 //! netbelt-start: 9 d4..         the number and id of the sender's last boot that the receiver saw, if that is an older boot
-//! netbelt-applies: 4            the newest data format whose log the sender can apply
+//! netbelt-applies: 5            the newest data format whose log the sender can apply
+//! netbelt-users: 17             the epoch of the dialler's users, if they are enabled
 //! netbelt-clients: db1:2379     the dialler's address for clients, if the operator has given one
 //! netbelt-urls: http://db1:2379 the URLs of the dialler's ports for clients, if it has such ports
 //! ```
@@ -16,8 +17,8 @@ use std::str::FromStr;
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 
-use super::upgrade::Version;
-use crate::identity::data_dir::STORE_FORMAT;
+use super::upgrade::{APPLIES, Version};
+use crate::identity::data_dir::USERS_FORMAT;
 use crate::identity::known_peers::Hello;
 use crate::net::header::parse_header;
 use crate::net::peer_addrs::is_addr;
@@ -28,7 +29,7 @@ const STARTS: HeaderName = HeaderName::from_static("netbelt-starts");
 const START: HeaderName = HeaderName::from_static("netbelt-start");
 const STATE: HeaderName = HeaderName::from_static("netbelt-state");
 const KNOWS: HeaderName = HeaderName::from_static("netbelt-knows");
-pub(crate) const APPLIES: &str = "netbelt-applies";
+pub(crate) const USERS: HeaderName = HeaderName::from_static("netbelt-users");
 const URLS: HeaderName = HeaderName::from_static("netbelt-urls");
 const CLIENTS: HeaderName = HeaderName::from_static("netbelt-clients");
 const NEW: &str = "new";
@@ -68,7 +69,7 @@ pub(crate) fn introduce(hello: &Hello, headers: &mut HeaderMap) {
     let value = |text: String| HeaderValue::try_from(text).expect("digits are a header's value");
     headers.insert(INCARNATION, value(hello.incarnation.to_string()));
     headers.insert(STARTS, value(hello.starts.to_string()));
-    headers.insert(APPLIES, HeaderValue::from(STORE_FORMAT));
+    headers.insert(APPLIES, HeaderValue::from(USERS_FORMAT));
     Version::put_own(headers);
     headers.insert(STATE, HeaderValue::from_static(if hello.has_begun { BEGUN } else { NEW }));
     let optional = [

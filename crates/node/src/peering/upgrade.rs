@@ -66,6 +66,7 @@ pub(crate) const OTHER_SETTINGS: &str = "other-settings";
 /// Maximum length of a peer's version string. A longer string is ignored.
 const MAX_VERSION_BYTES: usize = 64;
 
+pub(crate) const APPLIES: &str = "netbelt-applies";
 const NETBELT_VERSION: HeaderName = HeaderName::from_static("netbelt-version");
 const DATA_FORMAT: HeaderName = HeaderName::from_static("netbelt-format");
 const FROM: HeaderName = HeaderName::from_static("netbelt-from");
@@ -190,11 +191,14 @@ pub(crate) trait Admission {
 pub struct Version {
     pub netbelt: String,
     pub data_format: u32,
+    /// The newest data format whose log a raft-node can apply.
+    #[serde(skip)]
+    pub(crate) applies: Option<u32>,
 }
 
 impl Version {
     pub(crate) fn own() -> Self {
-        Self { netbelt: VERSION.to_owned(), data_format: FORMAT }
+        Self { netbelt: VERSION.to_owned(), data_format: FORMAT, applies: None }
     }
 
     /// Writes the version of this node into `headers`.
@@ -207,7 +211,8 @@ impl Version {
     pub(crate) fn in_headers(headers: &HeaderMap) -> Option<Self> {
         let netbelt =
             parse_header(headers, &NETBELT_VERSION).filter(|text: &String| text.len() <= MAX_VERSION_BYTES)?;
-        Some(Self { netbelt, data_format: parse_header(headers, &DATA_FORMAT)? })
+        let applies = parse_header(headers, &HeaderName::from_static(APPLIES));
+        Some(Self { netbelt, data_format: parse_header(headers, &DATA_FORMAT)?, applies })
     }
 }
 

@@ -221,6 +221,8 @@ impl<S: JsonMachine> Service<S> {
             max_data: None,
             max_history: None,
             token: None,
+            root_password: None,
+            trusts_common_names: false,
         };
         let (node, api, _) =
             start::start(site, raft, Some(released.clone().drop_guard()), Arc::new(|_| ()), |api, _| ServiceApi(api))?;

@@ -13,6 +13,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::site::Site;
+use crate::http::access::logins::Logins;
 use crate::http::access::port::Port;
 use crate::http::connection::server;
 use crate::http::connection::server::AsyncHandler;
@@ -33,6 +34,11 @@ pub(crate) enum Loading {
 }
 
 impl AsyncHandler for Loading {
+    /// A user must get the answer that the node is loading, and not that its password is wrong.
+    fn logins(&self) -> Option<Arc<Logins>> {
+        matches!(self, Self::Store(_)).then(Arc::default)
+    }
+
     async fn answer(&self, request: Request<Incoming>, _: bool) -> Reply {
         match self {
             Self::Store(was_dialled) => {

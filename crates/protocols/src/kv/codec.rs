@@ -2,18 +2,23 @@
 //!
 //! Numbers are big-endian, and durations are microseconds. Bytes and lists start with a 4-byte length, options and enums with a 1-byte tag.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use netbelt_wire::{WireError, at_end, put_sized, take_bool, take_sized};
+use netbelt_wire::{WireError, at_end, put_sized, take, take_bool, take_sized};
 
+use super::caller::{Caller, Proof};
 use super::command::Versioned;
 use super::follow::{Changed, Update};
 use super::leases::{Lease, LeaseId, SavedLease};
 use super::record::{Item, Record};
-use super::request::{LeaseInfo, OpResult, Rejection, Reply, Request};
+use super::request::{Denial, LeaseInfo, OpResult, Rejection, Reply, Request, UserError};
+use super::roles::{Access, Permission, Role};
 use super::staging::{Part, Plan, Restore, Scope, Staged, Staging, Summary};
 use super::txn::{Compare, Delete, Get, Lifetime, MAX_OPERATIONS, Op, Order, Put, Relation, Span, Target, Txn};
+use super::users::{Change, Secret, User, Users};
 
 /// Maximum nesting of lists. Each level of a valid transaction uses one of its operations, and a result adds a list of items.
 const MAX_DEPTH: usize = MAX_OPERATIONS + 2;
@@ -61,6 +66,9 @@ scalars! {
     Bytes: |value, out| put_sized(out, value), 4 + value.len(), |from| take_sized(from)?;
     LeaseId: |value, out| out.put_i64(value.get()), size_of_val(value), |from| Self::new(from.try_get_i64()?).ok_or(WireError::Bad("lease id"))?;
     Duration: |value, out| out.put_u64(micros(*value)), micros(*value).size(), |from| Self::from_micros(from.try_get_u64()?);
+    Arc<str>: |value, out| put_sized(out, value.as_bytes()), 4 + value.len(), |from| str::from_utf8(&take_sized(from)?).or(Err(WireError::Bad("text")))?.into();
+    Secret: |value, out| out.put_slice(&value.0), value.0.len(), |from| Self(*take(from, size_of::<Self>())?.first_chunk().expect("it has the size"));
+    Arc<Role>: |value, out| value.permissions().put(out), value.permissions().size(), |from| Self::new(Role::new(Field::take(from, 0)?));
 }
 
 fn micros(duration: Duration) -> u64 {
@@ -121,6 +129,36 @@ impl<T: Field> Field for Vec<T> {
             list.push(T::take(from, depth + 1)?);
         }
         Ok(list)
+    }
+}
+
+/// Has the encoding of a list.
+impl<T: Field + Ord + Clone> Field for BTreeSet<T> {
+    fn put(&self, out: &mut BytesMut) {
+        Vec::from_iter(self.iter().cloned()).put(out);
+    }
+
+    fn size(&self) -> usize {
+        4 + self.iter().map(T::size).sum::<usize>()
+    }
+
+    fn take(from: &mut Bytes, depth: usize) -> Result<Self, WireError> {
+        Vec::take(from, depth).map(Self::from_iter)
+    }
+}
+
+/// Has the encoding of a list of pairs.
+impl<K: Field + Ord + Clone, V: Field + Clone> Field for BTreeMap<K, V> {
+    fn put(&self, out: &mut BytesMut) {
+        Vec::from_iter(self.clone()).put(out);
+    }
+
+    fn size(&self) -> usize {
+        4 + self.iter().map(|(key, value)| key.size() + value.size()).sum::<usize>()
+    }
+
+    fn take(from: &mut Bytes, depth: usize) -> Result<Self, WireError> {
+        Vec::<(K, V)>::take(from, depth).map(Self::from_iter)
     }
 }
 
@@ -194,13 +232,25 @@ structs! {
     Summary { written, deleted, kept }
     Staged { id, plan, end, parts }
     LeaseInfo { id, ttl, remaining, keys }
+    Users { is_enabled, revision, secret, users, roles }
+    User { password, password_revision, roles }
+    Permission { access, key, range_end }
 }
 
 enums! {
     Request {
         0 Txn(txn), 1 Grant { id, ttl }, 2 KeepAlive(ids), 3 Revoke(id), 4 Lease { id, with_keys }, 5 Leases { after, limit },
-        6 Compact(version), 7 Switch, 8 Alarm { member, is_active }, 9 SwitchTo4, 10 Restore(restore)
+        6 Compact(version), 7 Switch, 8 Alarm { member, is_active }, 9 SwitchTo4, 10 Restore(restore), 11 Users(changes)
     }
+    Change {
+        0 Enable(secret), 1 Disable, 2 EnableWithRoot { password, secret }, 3 SupplySecret(secret), 4 AddUser { user, password },
+        5 DeleteUser(user), 6 SetPassword { user, password }, 7 GrantRole { user, role }, 8 RevokeRole { user, role }, 9 AddRole(role),
+        10 DeleteRole(role), 11 GrantPermission { role, permission }, 12 RevokePermission { role, key, range_end },
+        13 ReplacePassword { user, password }
+    }
+    Access { 0 Read, 1 Write, 2 ReadWrite }
+    Caller { 0 Anonymous, 1 Unverified(name), 2 Root, 3 Reader, 4 User(name, proof) }
+    Proof { 0 Certificate, 1 Password { revision, replaces_key } }
     Restore { 0 Begin { id, plan }, 1 Part { id, number, bytes }, 2 Commit { id, parts }, 3 Follow(update) }
     Scope { 0 Empty, 1 Permanent, 2 All }
     Staging { 0 None, 1 Open(staged), 2 Committed(id, summary) }
@@ -220,6 +270,11 @@ enums! {
     }
     Rejection {
         0 KeySize, 1 ValueSize, 2 RequestSize, 3 TooManyOperations, 4 DuplicateKey, 5 TtlRange, 6 NoLease, 7 LeaseExists, 8 NoKey,
-        9 Compacted, 10 Future, 11 NotSwitched, 12 NotEmpty, 13 NoRestore, 14 BadRestore
+        9 Compacted, 10 Future, 11 NotSwitched, 12 NotEmpty, 13 NoRestore, 14 BadRestore, 15 Denied(denial), 16 Users(error)
+    }
+    Denial { 0 NoLogin, 1 InvalidLogin, 2 NoPermission, 3 Undecided }
+    UserError {
+        0 EmptyUser, 1 EmptyRole, 2 NameSize, 3 UserExists, 4 RoleExists, 5 NoUser, 6 NoRole, 7 RoleNotGranted, 8 PermissionNotGranted,
+        9 BadRange, 10 NoRootUser, 11 NoRootRole, 12 RootNeeded, 13 TooMany
     }
 }

@@ -1,7 +1,9 @@
 //! The first snapshot and entries of a cluster that keeps the versions of its backup.
 //!
-//! Nothing depends on the clock here, unlike in a [`Seed`](super::seed::Seed), so the keys are in an ordinary snapshot of format 4. Its
+//! Nothing depends on the clock here, unlike in a [`Seed`](super::seed::Seed), so the keys are in an ordinary snapshot of format 4 or 5. Its
 //! history is compacted at the latest version.
+
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use netbelt_wire::defaults::CHUNK_BYTES;
@@ -14,12 +16,14 @@ use super::record::{Item, Record};
 use super::sessions::Sessions;
 use super::snapshot::put_header;
 use super::store::{Store, Switch};
+use super::users::Users;
 
 #[derive(Clone, Debug)]
 pub struct ExactSeed {
     pub version: u64,
     pub keys: u64,
     pub leases: Vec<SavedLease>,
+    pub users: Users,
     /// Each key that `version` has changed, with its record unless it was deleted. Some clients watch from the revision of their last
     /// read, and not from the next one. Such a watch is "compacted" if the changes are unknown.
     pub latest_changes: Option<Vec<(Bytes, Option<Record>)>>,
@@ -66,10 +70,11 @@ impl ExactSeed {
     }
 
     fn into_store_without_keys(self) -> Store {
-        let Self { version, leases, latest_changes, .. } = self;
+        let Self { version, leases, users, latest_changes, .. } = self;
         let mut store = Store::restore(version.saturating_sub(latest_changes.is_some().into()), Vec::new());
         store.switch();
         store.switch_to_4();
+        store.users = Arc::new(users.for_backup());
         // The steps lack their previous records, so the compaction must keep readers from the version before.
         store.switch = store.switch.map(|switch| Switch { compacted: (version > 0).then_some(version), ..switch });
         for (key, record) in latest_changes.into_iter().flatten() {

@@ -4,9 +4,12 @@
 //! Format 4 adds the latest restore to the header, and its staged parts after the leases. The ranges of
 //! [trimmed deletions](super::deletions) follow. A key has no record if the snapshot has its latest step.
 //!
+//! Format 5 adds the users and roles to the header.
+//!
 //! A step has its key, its version, its new record, and its previous record unless an earlier step of the snapshot has that.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -21,6 +24,7 @@ use super::leases::{Lease, LeaseId, Leases, SavedLease, check_ttl};
 use super::record::Record;
 use super::staging::Staging;
 use super::store::{Store, Switch};
+use super::users::Users;
 
 pub(super) const EXTENSION_BYTES: usize = 8 * 7 + 1 + 4 + 64 + 16;
 /// Set in the number of leases if a list of alarms follows.
@@ -44,6 +48,7 @@ pub(super) struct Extension {
     /// The version after which the trimmed deletions are recorded, and the number of their ranges.
     deletions_since: u64,
     ranges: u64,
+    users: Arc<Users>,
 }
 
 impl Extension {
@@ -61,11 +66,13 @@ impl Extension {
             staging: store.has_format_4().then(|| store.staging.clone()),
             deletions_since: store.deletions.since(),
             ranges: if store.has_format_4() { store.deletions.len() as u64 } else { 0 },
+            users: Arc::clone(&store.users),
         }
     }
 
-    /// A backup has format 3, because it needs nothing of format 4.
+    /// A backup without users and roles has format 3, because it needs nothing of format 4.
     pub(super) fn of_backup(store: &Store, may_be_stale: bool) -> Self {
+        let users = Arc::new(store.users.for_backup());
         Self {
             base: store.version(),
             compacted: None,
@@ -75,14 +82,15 @@ impl Extension {
             chosen_ids: store.leases.chosen(),
             leases: store.leases.count() as u64,
             alarms: Vec::new(),
-            staging: None,
+            staging: users.have_existed().then_some(Staging::None),
             deletions_since: store.version(),
             ranges: 0,
+            users,
         }
     }
 
-    pub(super) const fn format(&self) -> u8 {
-        if self.staging.is_some() { 4 } else { 3 }
+    pub(super) fn format(&self) -> u8 {
+        3 + u8::from(self.staging.is_some()) + u8::from(self.users.have_existed())
     }
 
     pub(super) fn put(&self, out: &mut BytesMut) {
@@ -96,6 +104,9 @@ impl Extension {
             staging.put(out);
             (self.deletions_since, self.ranges).put(out);
         }
+        if self.users.have_existed() {
+            self.users.put(out);
+        }
     }
 
     pub(super) fn take(from: &mut Bytes, format: u8, version: u64) -> Result<Self, WireError> {
@@ -104,6 +115,10 @@ impl Extension {
         let alarms = if leases & HAS_ALARMS == 0 { Vec::new() } else { Field::take(from, 0)? };
         let staging = (format >= 4).then(|| Field::take(from, 0)).transpose()?;
         let (deletions_since, ranges) = if format >= 4 { Field::take(from, 0)? } else { (base, 0) };
+        let users: Users = if format >= 5 { Field::take(from, 0)? } else { Users::default() };
+        if users.have_existed() != (format >= 5) {
+            return Err(WireError::Bad("revision of the users"));
+        }
         let leases = leases & !HAS_ALARMS;
         let extension = Self {
             base,
@@ -117,6 +132,7 @@ impl Extension {
             staging,
             deletions_since,
             ranges,
+            users: Arc::new(users),
         };
         if base <= version && compacted <= Some(version) { Ok(extension) } else { Err(WireError::Bad("history")) }
     }
@@ -190,6 +206,10 @@ impl ExtensionReader {
         self.extension.history_limit == MAY_BE_STALE
     }
 
+    pub(super) fn users(&self) -> Users {
+        Users::clone(&self.extension.users)
+    }
+
     /// Returns the leases that were read so far, in the order of their ids.
     pub(super) fn leases(&self) -> impl Iterator<Item = SavedLease> {
         self.leases.iter().map(|(id, lease)| lease.saved(*id, self.extension.clock))
@@ -250,7 +270,9 @@ impl ExtensionReader {
 
     /// Adds the leases and the history to `store`, which has the keys of the same snapshot.
     pub(super) fn finish(mut self, store: &mut Store) -> Result<(), WireError> {
-        let Extension { base, compacted, history_limit, clock, chosen_ids, alarms, staging, .. } = self.extension;
+        let Extension { base, compacted, history_limit, clock, chosen_ids, alarms, staging, users, .. } =
+            self.extension;
+        store.users = users;
         store.alarms = alarms.into_iter().collect();
         store.leases = Leases::restore(clock, chosen_ids, self.leases);
         for (key, slot) in &store.map {

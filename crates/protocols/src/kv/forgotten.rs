@@ -20,7 +20,7 @@ pub(super) const FORGOTTEN_GENERATION: usize = 1 << 18;
 /// Number of batches of evicted client names to keep. This is about a million names, which lasts eleven days at one eviction per second.
 pub(super) const FORGOTTEN_GENERATIONS: usize = 4;
 /// Separates a client name from the store version at which the client started to use the name.
-const SINCE: &str = ";since=";
+pub(super) const SINCE: &str = ";since=";
 
 /// The names of evicted clients, in compact form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -95,7 +95,7 @@ fn contains(generation: &Bytes, fingerprint: u64) -> bool {
 }
 
 /// Parses the version in a name of the form `NAME;since=VERSION`.
-fn parse_since(name: &[u8]) -> Option<u64> {
+pub(super) fn parse_since(name: &[u8]) -> Option<u64> {
     let (_, version) = std::str::from_utf8(name).ok()?.rsplit_once(SINCE)?;
     if version.bytes().all(|byte| byte.is_ascii_digit()) { version.parse().ok() } else { None }
 }

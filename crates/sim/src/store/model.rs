@@ -83,7 +83,7 @@ impl Model {
         let session = match entry {
             Entry::Plain(SessionRequest { session, .. }) => session.as_ref(),
             Entry::Request(session, _) if self.switched_at.is_some() => session.as_ref().map(|(id, _)| id),
-            Entry::Request(..) | Entry::Skip(_) | Entry::Tick(_) | Entry::LimitHistory(_) => None,
+            Entry::Request(..) | Entry::Signed(..) | Entry::Skip(_) | Entry::Tick(_) | Entry::LimitHistory(_) => None,
         };
         if let Some((first, oldest)) = session.and_then(|id| self.sessions.get(id)) {
             return Some(self.repeat(first.clone(), *oldest));
@@ -98,6 +98,7 @@ impl Model {
                 }
                 response = Some(self.answer(request, self.base));
             }
+            Entry::Signed(..) => unreachable!("no simulated client logs in"),
             Entry::Skip(_) => unreachable!("no simulated client skips versions"),
             Entry::Tick(elapsed) => self.tick(*elapsed),
             Entry::LimitHistory(limit) => self.history_limit = Some(*limit),
@@ -174,6 +175,7 @@ impl Model {
             Request::Revoke(id) if !self.leases.contains_key(id) => return Err(Rejection::NoLease),
             Request::Revoke(id) => self.revoke(*id),
             Request::Restore(_) => unreachable!("no simulated client restores a backup"),
+            Request::Users(_) => unreachable!("no simulated client adds a user"),
             Request::Alarm { .. } => {} // it affects only what a leader proposes
             Request::Lease { id, with_keys } => return Ok(self.describe([id], *with_keys)),
             Request::Leases { after, limit } => {

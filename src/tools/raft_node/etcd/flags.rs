@@ -8,6 +8,8 @@ pub(super) enum Effect {
     Value { kind: &'static str, default: &'static str, help: &'static str },
     /// A translated flag without a value, with its help.
     Switch(&'static str),
+    /// A translated variable of Bitnami's image, which the help does not offer as a flag.
+    Variable,
     /// Tuning without a meaning here, or a limit that raft-node keeps anyway.
     Ignored,
     /// The node does not start, unless the flag is empty or has the `harmless` value.
@@ -42,14 +44,10 @@ const ONE_PORT: &str = "unlike etcd, raft-node has one port for clients and peer
 const MEMBERS: &str =
     "instead of this flag of etcd, use --peer ID=HOST:PORT for a new cluster, or --join HOST:PORT for a running one";
 const KEY: &str = "instead of this flag of etcd, give all nodes the same --key-file from raft-node keygen";
-const TOKENS: &str =
-    "unlike etcd, raft-node has no users and roles: use the full and the read-only token of raft-node keygen";
+const TOKENS: &str = "omit this flag of etcd: a token lasts until its password changes, and bcrypt has the cost 10";
 const TLS: &str = "omit this flag of etcd: raft-node offers TLS 1.3, and TLS 1.2 with ECDHE and AEAD ciphers";
 const LOG: &str = "instead of this flag of etcd, use -v, -q or RUST_LOG; the log goes to stderr";
 const NO_SETTING: &str = "omit this flag of etcd: raft-node has no such setting (see docs/etcd.md, 'What differs')";
-
-pub(super) const NO_USERS: &str =
-    "raft-node has no users and passwords. Demand client certificates with --trusted-ca-file instead";
 
 /// The first match applies. `-h` shows the first [`USUAL`] rows.
 pub(super) const TABLE: &[Row] = &[
@@ -81,7 +79,7 @@ pub(super) const TABLE: &[Row] = &[
     value("trusted-ca-file", ["FILE", "", "Demand a certificate from these CAs at the https ports"], ""),
     switch(
         "client-cert-auth",
-        "Do not start without --trusted-ca-file",
+        "Take the common name of a client's certificate as its user. Needs --trusted-ca-file",
         "omit this flag of etcd: with --key-file, each client needs a token or a certificate from --trusted-ca-file",
     ),
     value("peer-cert-file", ["FILE", "", "Certificate of the peer ports, and for dialling the peers"], KEY),
@@ -126,7 +124,7 @@ pub(super) const TABLE: &[Row] = &[
     switch("moved", "Accept a data directory that was moved, as raft-node does", ""),
     switch("peers-have-no-data", "Start a new cluster without unreachable members, as raft-node does", ""),
     value("server-name", ["HOSTS", "", "Further names of this node for the header Host, as in raft-node"], ""),
-    refused("root-password*", "", NO_USERS, ""),
+    Row { names: "root-password root-password-file", effect: Effect::Variable, advice: "" },
     refused(
         "peer-auto-tls",
         "false",

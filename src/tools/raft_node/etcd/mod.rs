@@ -27,6 +27,7 @@ mod flags;
 mod members;
 mod order;
 mod ports;
+mod root_password;
 mod settings;
 mod tls;
 mod url;
@@ -138,13 +139,14 @@ async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Sit
     let max_history = max_history.map_err(|why| settings.invalid("max-history", why))?;
     let moved = settings.switch("moved")?;
     let peers_have_no_data = settings.switch("peers-have-no-data")?;
+    let root_password = root_password::read(settings)?;
     let data_dir = data_dir::choose(settings, &members)?;
     let join = if members.joins { members.contact().await } else { None };
 
     let mut site_addrs: Vec<_> =
         plan.urls(Purpose::Peers).chain(plan.urls(Purpose::Clients)).map(|url| url.addr.clone()).collect();
     site_addrs.extend(client_urls.iter().map(|url| url.addr.clone()).chain(members.advertised.clone()));
-    let mut ports = plan.bind().await?;
+    let mut ports = plan.bind(root_password.is_some()).await?;
     let (addr, own) = ports.remove(0);
     let mut site = Site {
         ports: ports.into_iter().map(|(_, port)| port).collect(),
@@ -172,6 +174,8 @@ async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Sit
         max_data,
         max_history,
         token: settings.given("initial-cluster-token").map(str::to_owned),
+        root_password,
+        trusts_common_names: settings.switch("client-cert-auth")?,
     };
     Ok((site, config))
 }

@@ -85,9 +85,10 @@ impl Plan {
     }
 
     /// Returns the ports, the first of which is for peers. Puts the chosen ports into the URLs.
-    pub(super) async fn bind(&mut self) -> Result<Vec<(SocketAddr, Port)>, Failure> {
+    pub(super) async fn bind(&mut self, has_root_password: bool) -> Result<Vec<(SocketAddr, Port)>, Failure> {
         let mut ports = Vec::<(SocketAddr, Port)>::new();
         let mut exposed = Vec::new();
+        let mut unencrypted = Vec::new();
         for Listed { source, purpose, url } in &mut self.listed {
             let addrs = candidates(url).await.map_err(|failure| failure.context(&*source))?;
             // An address can be listed with both schemes, and under several names.
@@ -108,11 +109,16 @@ impl Plan {
                 port.certificates.clone_from(&self.certificates);
             } else if *purpose != Purpose::Peers || matches!(self.peer_key, PeerKey::None) {
                 port.allows_plain = true;
-                exposed.extend((!addr.ip().is_loopback()).then(|| url.to_string()));
+                let needs_login = has_root_password && *purpose == Purpose::Clients;
+                let list = if needs_login { &mut unencrypted } else { &mut exposed };
+                list.extend((!addr.ip().is_loopback()).then(|| url.to_string()));
             }
         }
         if !exposed.is_empty() {
             tracing::warn!("other machines can use {} without encryption or authentication", exposed.join(", "));
+        }
+        if !unencrypted.is_empty() {
+            tracing::warn!("passwords and data reach {} without encryption", unencrypted.join(", "));
         }
         Ok(ports)
     }

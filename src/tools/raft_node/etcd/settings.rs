@@ -13,12 +13,12 @@ use netbelt_protocols::kv::request::MAX_REQUEST_BYTES;
 use netbelt_protocols::kv::txn::MAX_OPERATIONS;
 
 use super::config_file::{self, ConfigFile};
-use super::flags::{self, Effect, NO_USERS, TABLE, USUAL};
+use super::flags::{self, Effect, TABLE, USUAL};
 
 pub(crate) const NAME: &str = "etcd";
 
-/// Bitnami's image does not start without this variable or a root password.
-pub(super) const BITNAMI: &str = "ALLOW_NONE_AUTHENTICATION";
+const WITHOUT_USERS: &str = "ALLOW_NONE_AUTHENTICATION";
+const ROOT_PASSWORDS: [&str; 2] = ["ETCD_ROOT_PASSWORD", "ETCD_ROOT_PASSWORD_FILE"];
 pub(super) const BITNAMI_DATA: &str = "/bitnami/etcd/data";
 const BITNAMI_DEFAULTS: [(&str, &str); 3] = [
     ("data-dir", BITNAMI_DATA),
@@ -35,7 +35,7 @@ const NOTES: &str = "Examples:\n  \
     netbelt etcd --config-file /etc/etcd/etcd.conf.yml\n  \
     ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:12379 netbelt etcd\n\n\
     A flag has one or two dashes, and ETCD_DATA_DIR stands for --data-dir. etcd's other tuning flags are ignored, and its other security \
-    flags are refused: see docs/etcd.md. NETBELT_KEY_FILE can replace peer certificates.\n\n\
+    flags are refused: see docs/etcd.md. NETBELT_KEY_FILE can replace peer certificates. ETCD_ROOT_PASSWORD enables users.\n\n\
     Exit codes: 0 stopped by a signal, 2 wrong or refused setting, 3 unknown host, 6 problem with a port, a file or the disk";
 
 /// Defines the translated flags.
@@ -48,7 +48,7 @@ pub(crate) fn definition() -> Command {
                 Some(flag.value_name(kind).help(format!("{help} [default: {default}]")))
             }
             Effect::Switch(help) => Some(optional_value(flag).require_equals(true).value_name("BOOL").help(help)),
-            Effect::Ignored | Effect::Refused { .. } => None,
+            Effect::Variable | Effect::Ignored | Effect::Refused { .. } => None,
         }
     });
     // Scripts read the first line, "etcd Version: ...".
@@ -117,6 +117,15 @@ pub(super) fn variable(name: &str) -> Option<String> {
     std::env::var_os(name).filter(|value| !value.is_empty()).map(|value| value.to_string_lossy().into_owned())
 }
 
+/// Bitnami's image does not start without one of these variables.
+pub(super) fn is_bitnami() -> bool {
+    variable(WITHOUT_USERS).is_some() || has_root_password()
+}
+
+fn has_root_password() -> bool {
+    ROOT_PASSWORDS.iter().any(|name| variable(name).is_some())
+}
+
 struct Given {
     /// The flag, the variable or the key, for messages.
     source: String,
@@ -153,7 +162,7 @@ impl Settings {
                 found.push((name, Given { source, value, line: None }));
             }
         }
-        let is_bitnami = variable(BITNAMI).is_some();
+        let is_bitnami = is_bitnami();
         let named = found.iter().position(|(name, given)| name == config_file::FLAG && !given.value.is_empty());
         let of_bitnami = || (is_bitnami && Path::new(BITNAMI_FILE).exists()).then(|| BITNAMI_FILE.to_owned());
         let path = named.map(|index| found.remove(index).1.value).or_else(of_bitnami);
@@ -212,11 +221,11 @@ impl Settings {
                     Some(why) => tracing::warn!("ignoring {source}, so clients may fail: {why}"),
                     None => ignored.push(source.as_str()),
                 },
-                Some(Effect::Value { .. } | Effect::Switch(_)) | None => {}
+                Some(Effect::Value { .. } | Effect::Switch(_) | Effect::Variable) | None => {}
             }
         }
-        if variable(BITNAMI).is_some_and(|value| parse_switch(&value) != Some(true)) {
-            return refuse(&format!("{BITNAMI} other than yes"), NO_USERS);
+        if variable(WITHOUT_USERS).is_some_and(|value| parse_switch(&value) != Some(true)) && !has_root_password() {
+            return refuse(&format!("{WITHOUT_USERS} other than yes"), "it needs a password. Set ETCD_ROOT_PASSWORD");
         }
         if let Some(name) =
             ["NETBELT_CERT_FILE", "NETBELT_TRUSTED_CA_FILE"].iter().find(|name| variable(name).is_some())

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::export;
 use super::members::{DEFAULT_LIST, member};
-use super::settings::{BITNAMI, BITNAMI_DATA, variable};
+use super::settings::{BITNAMI_DATA, is_bitnami, variable};
 use super::url::Url;
 use crate::tools::node::default_id;
 use crate::tools::raft_node::progress::Bar;
@@ -172,7 +172,7 @@ impl Restore {
 /// Returns the directory that `netbelt etcd` uses in this environment.
 fn server_directory(name: Option<NodeId>) -> String {
     let name = name.map(|name| name.to_string()).or_else(|| variable("ETCD_NAME"));
-    let set = variable("ETCD_DATA_DIR").or_else(|| variable(BITNAMI).map(|_| BITNAMI_DATA.to_owned()));
+    let set = variable("ETCD_DATA_DIR").or_else(|| is_bitnami().then(|| BITNAMI_DATA.to_owned()));
     set.unwrap_or_else(|| format!("{}.etcd", name.as_deref().unwrap_or("default")))
 }
 

@@ -1,30 +1,29 @@
-//! Decides which requests a node with a key serves. Peers prove their name with a certificate. Clients present a token, or a
-//! certificate for clients.
+//! Decides which requests a node with a key serves. Peers prove their name with a certificate. Clients present a token, a certificate
+//! for clients, or the password of a user. The gate passes what a request has proved to the store, as a [`Claim`].
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use hyper::header::{AUTHORIZATION, CONNECTION, HOST, HeaderName, HeaderValue, WWW_AUTHENTICATE};
+use hyper::header::{AUTHORIZATION, CONNECTION, HOST, HeaderName, HeaderValue};
 use hyper::http::uri::Authority;
 use hyper::{Method, Request, StatusCode, Version};
 use netbelt_client::http::NEEDS_KEY;
 use netbelt_client::tls::{Access, Keyring, TrustedKey, key_list};
+use netbelt_protocols::kv::caller::{Caller, Name, Proof};
+use netbelt_protocols::kv::request::Denial;
 use netbelt_wire::node_id::NodeId;
 
+use super::credentials::{Authorization, Claim, Credential};
+use super::logins::Logins;
 use super::refusal_log;
+use crate::http::exchange::request::header;
 use crate::http::grpc::status::{Code, Status, is_grpc};
 use crate::http::monitoring::{probe, welcome};
 use crate::peering::upgrade;
-use crate::reply::{Reply, error};
+use crate::reply::{Refusal, Reply, error};
 
 /// The header in which gRPC clients of etcd send their token.
 const TOKEN: HeaderName = HeaderName::from_static("token");
-
-/// Marks a call of etcd's API that has the read-only token. Only its service can tell whether it writes.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ReadOnly;
 
 /// Marks a request that is served without a token, with the address of its sender.
 #[derive(Clone, Copy, Debug)]
@@ -32,18 +31,33 @@ pub(crate) struct Stranger(pub(crate) IpAddr);
 
 /// The other side of a connection.
 #[derive(Clone, Debug)]
-pub(crate) struct Caller {
+pub(crate) struct Remote {
     pub(crate) ip: IpAddr,
     pub(crate) is_encrypted: bool,
     /// The id in the caller's verified certificate, and the key that has signed it.
     pub(crate) certificate: Option<(NodeId, Arc<TrustedKey>)>,
     /// The key that has signed the caller's verified certificate, if that is one for clients.
     pub(crate) client_key: Option<Arc<TrustedKey>>,
-    /// True if one of the operator's CAs has signed the caller's verified certificate.
-    pub(crate) is_certified: bool,
+    /// Present if one of the operator's CAs has signed the caller's verified certificate.
+    pub(crate) subject: Option<Subject>,
 }
 
-impl Caller {
+/// The holder of an operator's certificate.
+#[derive(Clone, Debug)]
+pub(crate) enum Subject {
+    Peer,
+    Client { common_name: Option<Name> },
+}
+
+/// What the handler behind a port offers.
+#[derive(Clone, Copy)]
+pub(crate) struct Offer<'a> {
+    pub(crate) has_etcd: bool,
+    /// Present if users can log in at this port.
+    pub(crate) logins: Option<&'a Logins>,
+}
+
+impl Remote {
     fn node(&self) -> Option<NodeId> {
         self.certificate.as_ref().map(|(node, _)| *node)
     }
@@ -53,25 +67,81 @@ impl Caller {
 type Admitted = Result<Option<Arc<TrustedKey>>, Box<Reply>>;
 
 /// Decides whether a node with a key serves the request.
-pub(crate) fn admit<B>(request: &mut Request<B>, caller: &Caller, keyring: &Keyring, has_etcd: bool) -> Admitted {
+pub(crate) fn admit<B>(request: &mut Request<B>, remote: &Remote, keyring: &Keyring, offer: Offer<'_>) -> Admitted {
     let path = request.uri().path();
-    if !caller.is_encrypted {
-        if keyring.allows_plain { Ok(None) } else { Err(refuse_plain(request, caller, keyring)) }
+    let is_public = |request: &Request<B>| {
+        probe::is_preflight(request)
+            || (offer.has_etcd && is_etcd_probe(request))
+            || (offer.has_etcd && offer.logins.is_some() && is_login(path))
+    };
+    if !remote.is_encrypted {
+        if !keyring.allows_plain {
+            return Err(refuse_plain(request, remote, keyring));
+        }
+        identify(request, remote, offer);
+        Ok(None)
     } else if path == upgrade::PATH {
-        check_peer(request, caller, keyring)
-    } else if probe::is_check(path) || probe::is_preflight(request) || (has_etcd && precedes_login(request)) {
+        check_peer(request, remote, keyring)
+    } else if probe::is_check(path) || is_public(request) {
         // A watch of the health lasts, so those of known clients must not fill the small memory for strangers.
-        let is_known = caller.is_certified || caller.client_key.is_some();
+        let is_known = remote.subject.is_some() || remote.client_key.is_some();
         if !(is_known && path.ends_with("Health/Watch")) {
-            request.extensions_mut().insert(Stranger(caller.ip));
+            request.extensions_mut().insert(Stranger(remote.ip));
         }
         Ok(None)
     } else {
-        let is_etcd = has_etcd && is_etcd_path(path);
         if path == "/" {
             request.extensions_mut().insert(welcome::Encrypted);
         }
-        check_token(request, caller, keyring, is_etcd)
+        check_token(request, remote, keyring, offer)
+    }
+}
+
+/// Attaches the claim of a request at a port without a key.
+pub(crate) fn identify<B>(request: &mut Request<B>, remote: &Remote, offer: Offer<'_>) {
+    let Some(logins) = offer.logins else { return };
+    let header = credentials_in(request, offer.has_etcd).filter(|header| !header.is_empty());
+    if header.is_none() && remote.subject.is_none() && !logins.are_enabled() {
+        return;
+    }
+    let path = request.uri().path();
+    // etcd's clients send their old token with a login, and a probe must not wait for a password.
+    let claim = if probe::is_check(path) || is_etcd_probe(request) {
+        return;
+    } else if is_login(path) {
+        Claim::Proved(Caller::Anonymous)
+    } else if let Some(header) = header {
+        claim_of(Authorization::parse(header).into_credential(), logins, false)
+    } else {
+        Claim::Proved(caller_of(remote, offer))
+    };
+    let is_known = matches!(&claim, Claim::Proved(caller) if *caller != Caller::Anonymous);
+    if !is_known && logins.are_enabled() {
+        request.extensions_mut().insert(Stranger(remote.ip));
+    }
+    request.extensions_mut().insert(claim);
+}
+
+fn credentials_in<B>(request: &Request<B>, has_etcd: bool) -> Option<&HeaderValue> {
+    let headers = request.headers();
+    let token = header(headers, &TOKEN).filter(|_| has_etcd && is_etcd_path(request.uri().path()));
+    token.or_else(|| header(headers, &AUTHORIZATION))
+}
+
+fn claim_of(credential: Credential, logins: &Logins, replaces_key: bool) -> Claim {
+    logins.recognise(&credential, replaces_key).map_or(Claim::Unproved { credential, replaces_key }, Claim::Proved)
+}
+
+/// Returns the caller that an operator's certificate proves.
+fn caller_of(remote: &Remote, offer: Offer<'_>) -> Caller {
+    match &remote.subject {
+        Some(Subject::Peer) => Caller::Root,
+        Some(Subject::Client { common_name: Some(name) })
+            if offer.logins.is_some_and(|logins| logins.trusts_common_names) =>
+        {
+            Caller::User(Arc::clone(name), Proof::Certificate)
+        }
+        Some(Subject::Client { .. }) | None => Caller::Anonymous,
     }
 }
 
@@ -80,14 +150,17 @@ pub(crate) fn is_etcd_path(path: &str) -> bool {
     path.starts_with("/v3") || path.starts_with("/etcdserverpb.") || path.starts_with("/grpc.health.")
 }
 
-/// Returns true for the requests that a client of etcd sends before it has a token.
-fn precedes_login<B>(request: &Request<B>) -> bool {
+/// Returns true for the requests beside the login that a client of etcd sends before it has a token.
+fn is_etcd_probe<B>(request: &Request<B>) -> bool {
     match request.uri().path() {
         "/version" => request.method() == Method::GET,
         "/grpc.health.v1.Health/Check" | "/grpc.health.v1.Health/Watch" => true,
-        "/etcdserverpb.Auth/Authenticate" | "/v3/auth/authenticate" | "/v3beta/auth/authenticate" => true,
         _ => false,
     }
+}
+
+fn is_login(path: &str) -> bool {
+    matches!(path, "/etcdserverpb.Auth/Authenticate" | "/v3/auth/authenticate" | "/v3beta/auth/authenticate")
 }
 
 pub(crate) fn speaks_grpc<B>(request: &Request<B>) -> bool {
@@ -100,10 +173,10 @@ fn is_read<B>(request: &Request<B>) -> bool {
         || (request.method() == Method::POST && request.uri().path() == "/query")
 }
 
-fn refuse_plain<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Box<Reply> {
+fn refuse_plain<B>(request: &Request<B>, remote: &Remote, keyring: &Keyring) -> Box<Reply> {
     let own = key_list(&keyring.names());
     let why = format!("it has no key, but this node has {own}. Use the same key file on both sides");
-    refusal_log::log(upgrade::dialler(request), caller.ip, &why);
+    refusal_log::log(upgrade::dialler(request), remote.ip, &why);
     // A node that joins calls `/members`. Under the name `etcd`, its --key-file has another meaning.
     let why = if matches!(request.uri().path(), upgrade::PATH | "/members") {
         format!(
@@ -123,9 +196,9 @@ fn refuse_plain<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> 
     reply
 }
 
-fn check_peer<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Admitted {
+fn check_peer<B>(request: &Request<B>, remote: &Remote, keyring: &Keyring) -> Admitted {
     let dialler = upgrade::dialler(request);
-    let why = match (caller.certificate.as_ref().filter(|(_, key)| !key.removed.is_cancelled()), dialler) {
+    let why = match (remote.certificate.as_ref().filter(|(_, key)| !key.removed.is_cancelled()), dialler) {
         (Some((proved, _)), Some(dialler)) if *proved != dialler => {
             format!("the certificate of {proved} cannot act as {dialler}. Start each node with its own --id")
         }
@@ -141,48 +214,79 @@ fn check_peer<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Ad
             )
         }
     };
-    refusal_log::log(caller.node().or(dialler), caller.ip, &why);
+    refusal_log::log(remote.node().or(dialler), remote.ip, &why);
     Err(closing_error(StatusCode::FORBIDDEN, &why))
 }
 
-fn check_token<B>(request: &mut Request<B>, caller: &Caller, keyring: &Keyring, is_etcd: bool) -> Admitted {
-    let headers = request.headers();
-    let header = is_etcd.then(|| headers.get(TOKEN)).flatten().or_else(|| headers.get(AUTHORIZATION));
-    if header.is_none() && caller.is_certified {
-        return Ok(None);
-    }
-    let by_certificate = || {
-        let key = caller.client_key.as_ref().filter(|key| !key.removed.is_cancelled())?;
-        Some(Some((Arc::clone(key), Access::Full)))
+fn check_token<B>(request: &mut Request<B>, remote: &Remote, keyring: &Keyring, offer: Offer<'_>) -> Admitted {
+    let is_etcd = offer.has_etcd && is_etcd_path(request.uri().path());
+    let (key, claim) = match prove(credentials_in(request, offer.has_etcd), remote, keyring, offer) {
+        Ok(proved) => proved,
+        Err(denial) => return Err(refuse_token(request, remote, keyring, offer, denial)),
     };
-    // Clients of etcd log in again if they get one of these texts.
-    let (problem, code, etcd_text) = match header.map(|header| access(header, keyring)).or_else(by_certificate) {
-        Some(Some((key, Access::ReadOnly))) if is_etcd => {
-            request.extensions_mut().insert(ReadOnly);
-            return Ok(Some(key));
-        }
-        Some(Some((_, Access::ReadOnly))) if !is_read(request) => {
+    match claim {
+        // Only its service can tell whether a call of etcd's API writes.
+        Claim::Proved(Caller::Reader) if !is_etcd && !is_read(request) => {
             let why = "the token is read-only, so nothing was changed. Use the key file of the nodes, or one from keygen --client";
-            refusal_log::log(caller.node(), caller.ip, why);
+            refusal_log::log(remote.node(), remote.ip, why);
             return Err(closing_error(StatusCode::FORBIDDEN, why));
         }
-        Some(Some((key, _))) => return Ok(Some(key)),
-        Some(None) => ("the token is wrong", Code::Unauthenticated, "etcdserver: invalid auth token"),
-        None => ("the request has no token", Code::InvalidArgument, "etcdserver: user name is empty"),
+        Claim::Proved(_) => {}
+        Claim::Unproved { .. } => _ = request.extensions_mut().insert(Stranger(remote.ip)),
+    }
+    if offer.has_etcd {
+        request.extensions_mut().insert(claim);
+    }
+    Ok(key)
+}
+
+/// Returns the claim of a request at a port with a key, and the key that it depends on.
+fn prove(
+    header: Option<&HeaderValue>,
+    remote: &Remote,
+    keyring: &Keyring,
+    offer: Offer<'_>,
+) -> Result<(Option<Arc<TrustedKey>>, Claim), Denial> {
+    let Some(header) = header else {
+        if remote.subject.is_some() {
+            return Ok((None, Claim::Proved(caller_of(remote, offer))));
+        }
+        let key = remote.client_key.clone().filter(|key| !key.removed.is_cancelled()).ok_or(Denial::NoLogin)?;
+        return Ok((Some(key), Claim::Proved(Caller::Root)));
     };
-    let own = key_list(&keyring.names());
-    let why = format!("{problem}. Send the token of {own} as a Bearer token or as the password: see keygen --curl");
-    refusal_log::log(caller.node(), caller.ip, &why);
+    let authorization = Authorization::parse(header);
+    match keyring.access(authorization.secret()) {
+        Some((key, Access::Full)) => Ok((Some(key), Claim::Proved(Caller::Root))),
+        Some((key, Access::ReadOnly)) => Ok((Some(key), Claim::Proved(Caller::Reader))),
+        None => match (authorization.into_credential(), offer.logins) {
+            (Credential::Malformed, _) | (_, None) => Err(Denial::InvalidLogin),
+            (credential, Some(logins)) => Ok((None, claim_of(credential, logins, true))),
+        },
+    }
+}
+
+fn refuse_token<B>(
+    request: &Request<B>,
+    remote: &Remote,
+    keyring: &Keyring,
+    offer: Offer<'_>,
+    denial: Denial,
+) -> Box<Reply> {
+    let problem = if denial == Denial::NoLogin { "the request has no token" } else { "the token is wrong" };
+    let or_user = if offer.logins.is_some_and(Logins::are_enabled) { ", or log in as a user" } else { "" };
+    let why = format!("{problem}. {}{or_user}", token_advice(keyring));
+    refusal_log::log(remote.node(), remote.ip, &why);
     if speaks_grpc(request) {
-        return Err(Box::new(Status::new(code, etcd_text).into_grpc()));
-    } else if is_etcd {
-        return Err(closing(Status::new(code, etcd_text).into_gateway()));
+        Box::new(Status::from(denial).into_grpc())
+    } else if offer.has_etcd && is_etcd_path(request.uri().path()) {
+        closing(Status::from(denial).into_gateway())
+    } else {
+        Box::new(Refusal::new(StatusCode::UNAUTHORIZED, &why).asking_for_login().into_reply())
     }
-    let mut reply = closing_error(StatusCode::UNAUTHORIZED, &why);
-    for challenge in ["Basic realm=\"netbelt\"", "Bearer realm=\"netbelt\""] {
-        reply.headers_mut().append(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
-    }
-    Err(reply)
+}
+
+pub(crate) fn token_advice(keyring: &Keyring) -> String {
+    format!("Send the token of {} as a Bearer token or as the password: see keygen --curl", key_list(&keyring.names()))
 }
 
 /// Returns an error response that ends the connection, so that a refused caller does not keep a connection slot.
@@ -194,19 +298,4 @@ fn closing(reply: Reply) -> Box<Reply> {
     let mut reply = Box::new(reply);
     reply.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     reply
-}
-
-/// Accepts `Bearer TOKEN` (RFC 6750), `Basic` with any user name and the token as the password (RFC 7617), and etcd's bare token.
-fn access(header: &HeaderValue, keyring: &Keyring) -> Option<(Arc<TrustedKey>, Access)> {
-    let Some((scheme, credentials)) = header.to_str().ok()?.split_once(' ') else {
-        return keyring.access(header.as_bytes());
-    };
-    if scheme.eq_ignore_ascii_case("bearer") {
-        return keyring.access(credentials.trim().as_bytes());
-    }
-    let decoded = STANDARD.decode(credentials.trim()).ok()?;
-    if !scheme.eq_ignore_ascii_case("basic") {
-        return None;
-    }
-    keyring.access(decoded.splitn(2, |byte| *byte == b':').nth(1)?)
 }

@@ -14,7 +14,8 @@ use tokio_util::either::Either;
 
 use super::handshakes::{Handshakes, Priority};
 use super::hangup::HangupAware;
-use crate::http::access::gate::Caller;
+use crate::http::access::credentials::name_of;
+use crate::http::access::gate::{Remote, Subject};
 use crate::http::access::refusal_log;
 use crate::net::x509::{self, Certificates};
 
@@ -40,7 +41,7 @@ pub(super) struct Terms {
 
 pub(crate) struct Accepted {
     pub(crate) stream: ServerStream,
-    pub(crate) caller: Caller,
+    pub(crate) remote: Remote,
     pub(crate) is_http2: bool,
 }
 
@@ -61,8 +62,8 @@ pub(super) async fn accept(
     let Terms { allows_http2, deadline, .. } = terms;
     if !timeout_at(deadline, stream.starts_with(&[TLS_HANDSHAKE])).await.ok()?.ok()? {
         let is_http2 = allows_http2 && timeout_at(deadline, stream.starts_with(HTTP2_PREFACE)).await.ok()?.ok()?;
-        let caller = Caller { ip, is_encrypted: false, certificate: None, client_key: None, is_certified: false };
-        return Some(Accepted { stream: Either::Left(stream), caller, is_http2 });
+        let remote = Remote { ip, is_encrypted: false, certificate: None, client_key: None, subject: None };
+        return Some(Accepted { stream: Either::Left(stream), remote, is_http2 });
     }
     stream.set_encrypted();
     Box::pin(handshake(stream, ip, credentials, terms)).await
@@ -118,11 +119,15 @@ async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, t
         Some(leaf) if keys.is_none() || tls::issuer_name(leaf).is_none() => operator,
         _ => None,
     };
-    let caller = Caller { ip, is_encrypted: true, certificate, client_key, is_certified: certifier.is_some() };
+    let subject = certifier.as_ref().zip(leaf).map(|(certifier, leaf)| {
+        let common_name = x509::common_name(leaf).and_then(|name| name_of(name.as_bytes()));
+        if certifier.is_for_peers() { Subject::Peer } else { Subject::Client { common_name } }
+    });
+    let remote = Remote { ip, is_encrypted: true, certificate, client_key, subject };
     if let Some(certifier) = certifier {
         socket.tether.tie_to_authorities(certifier.distrusted);
     }
-    Some(Accepted { stream: Either::Right(stream), caller, is_http2 })
+    Some(Accepted { stream: Either::Right(stream), remote, is_http2 })
 }
 
 /// Logs the failure of a handshake with the operator's certificate.

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
+use netbelt_protocols::kv::request::Denial;
 use netbelt_protocols::replicated::RequestError;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde_json::json;
@@ -144,9 +145,24 @@ impl Status {
     }
 }
 
+/// etcd's clients log in again after the first two texts.
+impl From<Denial> for Status {
+    fn from(denial: Denial) -> Self {
+        match denial {
+            Denial::NoLogin => Self::new(Code::InvalidArgument, "etcdserver: user name is empty"),
+            Denial::InvalidLogin => Self::new(Code::Unauthenticated, "etcdserver: invalid auth token"),
+            Denial::NoPermission => Self::new(Code::PermissionDenied, "etcdserver: permission denied"),
+            Denial::Undecided => Self::unavailable(&denial.to_string()),
+        }
+    }
+}
+
 /// Clients recognise etcd's errors by their texts.
 impl From<Refusal> for Status {
     fn from(refusal: Refusal) -> Self {
+        if let Some(denial) = refusal.denial() {
+            return denial.into();
+        }
         let (status, message) = refusal.into_parts();
         // etcd's client repeats no write after this error. After `DeadlineExceeded`, it would.
         let timed_out = || Self::new(Code::Unavailable, "etcdserver: request timed out");

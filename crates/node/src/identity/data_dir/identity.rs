@@ -15,8 +15,10 @@ use crate::net::private;
 
 /// The format of a new data directory.
 pub const FORMAT: u32 = 2;
-/// The newest format of a raft-node's directory, to which its store switches.
+/// The format to which the store of a raft-node switches by itself.
 pub(crate) const STORE_FORMAT: u32 = 4;
+/// The newest format, which begins with the first user or role.
+pub(crate) const USERS_FORMAT: u32 = 5;
 
 /// The file that a process locks while it uses the directory.
 pub(super) const LOCK: &str = "LOCK";
@@ -86,9 +88,9 @@ impl FileId {
 impl Identity {
     /// Reads the identity file in the directory `path`. Returns `None` if the file is missing.
     pub(super) fn read(path: &Path) -> Result<Option<Self>, DataDirError> {
-        let known = match read_json::<Self>(&path.join(IDENTITY), STORE_FORMAT) {
+        let known = match read_json::<Self>(&path.join(IDENTITY), USERS_FORMAT) {
             Ok(Some(identity)) if identity.tool != "raft-node" => FORMAT,
-            Ok(_) | Err(_) => STORE_FORMAT,
+            Ok(_) | Err(_) => USERS_FORMAT,
         };
         read_json(&path.join(IDENTITY), known).map_err(|error| match error {
             DataDirError::Newer { format, known, .. } => DataDirError::Newer { path: path.to_owned(), format, known },

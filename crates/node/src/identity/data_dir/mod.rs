@@ -22,7 +22,7 @@
 //! `format` is the version of the whole directory. Increase it whenever the possible content of any file changes. A program that finds an
 //! older format updates `format` durably before it writes anything else. An older program can therefore detect from netbelt.json alone that
 //! it is too old. The fields `netbelt` and `protocol` hold the program version and peer protocol version that last wrote the directory.
-//! Format 1 has neither field. Only raft-node has formats 3 and 4, from the switches of its store on.
+//! Format 1 has neither field. Only raft-node has formats 3 to 5, from the switches of its store on.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -44,9 +44,9 @@ mod replacement;
 
 pub use files::{DataDirError, VERSION};
 pub use fresh::Fresh;
-pub(crate) use identity::STORE_FORMAT;
 pub use identity::{FORMAT, Named, Origin};
 use identity::{FileId, Identity, LOCK, lock};
+pub(crate) use identity::{STORE_FORMAT, USERS_FORMAT};
 pub use layout::{LayoutError, locate};
 pub use remains::Remains;
 

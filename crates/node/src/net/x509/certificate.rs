@@ -49,6 +49,10 @@ pub(super) struct Certificate {
     alternative_names: Vec<u8>,
 }
 
+pub(crate) fn common_name(der: &[u8]) -> Option<String> {
+    Certificate::read(der)?.common_name()
+}
+
 impl Certificate {
     pub(super) fn parse(der: &[u8]) -> Result<Self, CertificateError> {
         Self::read(der).ok_or(CertificateError::BadEncoding)

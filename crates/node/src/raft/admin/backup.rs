@@ -11,6 +11,7 @@ use netbelt_protocols::kv::leases::SavedLease;
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::seed::Seed;
 use netbelt_protocols::kv::staging::{self, Ranks};
+use netbelt_protocols::kv::users::Users;
 use netbelt_protocols::kv::{backup, snapshot};
 use netbelt_wire::backup::{Header, Part};
 use netbelt_wire::defaults::CHUNK_BYTES;
@@ -102,6 +103,7 @@ pub struct Contents {
     pub may_be_stale: bool,
     /// True if the node may have omitted the keys with a lease.
     pub may_lack_leases: bool,
+    pub users: Users,
     pub(super) leases: Vec<SavedLease>,
     pub(super) census: Census,
     /// The number of keys in each chunk of a [`Seed`].
@@ -124,7 +126,13 @@ impl Contents {
 
     /// A backup has no deletions, so the changes of its last version are unknown.
     pub fn exact_seed(&self) -> ExactSeed {
-        ExactSeed { version: self.header.version, keys: self.keys(), leases: self.leases.clone(), latest_changes: None }
+        ExactSeed {
+            version: self.header.version,
+            keys: self.keys(),
+            leases: self.leases.clone(),
+            users: self.users.clone(),
+            latest_changes: None,
+        }
     }
 }
 
@@ -140,6 +148,13 @@ pub struct Backup {
     /// Replaces `frames` and `content` once a file in etcd's format is verified.
     indexed: Option<Indexed>,
     skips_hash_check: bool,
+}
+
+/// What a backup has beside its keys.
+struct Head {
+    may_be_stale: bool,
+    leases: Vec<SavedLease>,
+    users: Users,
 }
 
 #[derive(Debug)]
@@ -207,8 +222,11 @@ impl Backup {
                 part_bytes = bytes;
             }
         }
-        let (may_be_stale, leases) =
-            own.unwrap_or_else(|| (self.content.may_be_stale(), self.content.leases().collect()));
+        let Head { may_be_stale, leases, users } = own.unwrap_or_else(|| Head {
+            may_be_stale: self.content.may_be_stale(),
+            leases: self.content.leases().collect(),
+            users: self.content.users(),
+        });
         if !used_leases.iter().all(|id| leases.binary_search_by_key(id, |lease| lease.id).is_ok()) {
             return Err(self.invalid(snapshot::SnapshotError::Bad("lease of a key")));
         }
@@ -218,14 +236,15 @@ impl Backup {
             header,
             may_be_stale,
             may_lack_leases: self.content.may_lack_leases(),
+            users,
             leases,
             census,
             part_lengths,
         })
     }
 
-    /// Finds the keys, if the backup has etcd's format. Then returns whether it may be stale, and its leases.
-    fn index(&mut self, progress: Progress<'_>) -> Result<Option<(bool, Vec<SavedLease>)>, RestoreError> {
+    /// Finds the keys, if the backup has etcd's format. Then returns the rest of its content.
+    fn index(&mut self, progress: Progress<'_>) -> Result<Option<Head>, RestoreError> {
         if !is_database(&self.file) {
             return Ok(None);
         }
@@ -236,7 +255,7 @@ impl Backup {
         own.leases.sort_unstable_by_key(|lease| lease.id);
         self.header = Some(Header { cluster: own.cluster, version: seed.version });
         self.indexed = Some(Indexed { keys, last: Bytes::new() });
-        Ok(Some((own.may_be_stale, own.leases)))
+        Ok(Some(Head { may_be_stale: own.may_be_stale, leases: own.leases, users: seed.users }))
     }
 
     /// Passes the chunks of the first snapshot of a new cluster to `take`. Returns its seed and a fingerprint of the chunks, or `None` once
@@ -248,13 +267,17 @@ impl Backup {
     ) -> Result<Option<(Seed, u64)>, RestoreError> {
         self.warn_if(contents.may_be_stale);
         let memory = contents.memory();
-        let Contents { header, leases, census, part_lengths, .. } = contents;
+        let Contents { header, users, leases, census, part_lengths, .. } = contents;
         let ranks = Ranks::of(census.versions);
         let leases = leases.chunks(CHUNK_BYTES / ENTRY_BYTES);
-        let seed = Seed::new(memory, ranks.highest(), (leases.len() + part_lengths.len()) as u64);
+        let seed = Seed::new(memory, ranks.highest(), (leases.len() + part_lengths.len()) as u64, &users);
         let mut hasher = blake3::Hasher::new();
         hasher.update(&backup::Writer::begin(header).1);
-        if !take(seed.first_chunk()) {
+        let first = seed.first_chunk();
+        if !users.is_empty() {
+            hasher.update(&first); // a member that has dropped them must not match
+        }
+        if !take(first) {
             return Ok(None);
         }
         self.rewind()?;

@@ -117,7 +117,7 @@ impl Load {
 }
 
 async fn open(client: &Client, node: &str) -> Result<Connection, ClientError> {
-    Connection::open(node, client.server, client.timeout, client.keyring.as_deref()).await
+    Connection::open(node, client.server, client.timeout, client.keyring.as_deref(), client.login.as_ref()).await
 }
 
 struct BenchClient {

@@ -8,6 +8,7 @@ use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use netbelt_client::Login;
 use netbelt_client::http::connection::{ClientError, MAX_ANSWER_BYTES, protocol, timed_out};
 use netbelt_client::http::dial::{self, ClientStream, Dialled};
 use netbelt_client::tls::Keyring;
@@ -64,10 +65,14 @@ impl Connection {
         server: &'static str,
         timeout: Duration,
         keys: Option<&Keyring>,
+        login: Option<&Login>,
     ) -> Result<Self, ClientError> {
         let failed = |source| ClientError::Connect { addr: addr.to_owned(), source };
         let Dialled { stream, host, authorization, .. } = dial::as_client(addr, keys).await.map_err(failed)?;
-        let authorization = authorization.map_or_default(|value| format!("authorization: {value}\r\n"));
+        let authorization = login
+            .map(Login::authorization)
+            .or(authorization)
+            .map_or_default(|value| format!("authorization: {value}\r\n"));
         let headers = format!("host: {host}\r\n{authorization}");
         let wire = Socket { stream, headers, request: Vec::new(), response: BytesMut::with_capacity(4 << 10) };
         Ok(Self { addr: addr.to_owned(), server, wire, timeout, timer: Box::pin(tokio::time::sleep(timeout)) })
@@ -208,7 +213,7 @@ mod tests {
                 }
             }
         });
-        Connection::open(&addr, "raft-node", timeout, None).await.unwrap()
+        Connection::open(&addr, "raft-node", timeout, None, None).await.unwrap()
     }
 
     const TIMEOUT: Duration = Duration::from_secs(10);

@@ -40,7 +40,7 @@ pub struct Restored {
 
 /// Verifies the whole backup at `path`, and then restores its keys and leases, as `raft-ctl restore` does.
 ///
-/// Clients see the old keys or the new ones, also after an error or a cancellation. The file is read on the calling thread.
+/// The users of the cluster stay as they are. Clients see the old keys or the new ones, also after an error or a cancellation. The file is read on the calling thread.
 pub async fn restore_backup(
     client: &Client,
     path: impl AsRef<Path>,
@@ -63,6 +63,11 @@ pub async fn restore_verified(
     on_done: OnDone,
 ) -> Result<Restored, RestoreError> {
     backup.warn_if(contents.may_be_stale);
+    if !contents.users.is_empty() {
+        tracing::warn!(
+            "the users and roles of the backup are not restored, and those of the cluster stay. raft-node restore takes them"
+        );
+    }
     if !force {
         check_empty(client).await?;
     }

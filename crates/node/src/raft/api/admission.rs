@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::node::RaftApi;
 use super::status::NodeInfo;
 use crate::net::header::parse_header;
-use crate::peering::hello::{ClientAddrs, hello_in, introduce};
+use crate::peering::hello::{ClientAddrs, USERS, hello_in, introduce};
 use crate::peering::{peers, upgrade};
 use crate::raft::membership::copies;
 use crate::raft::membership::endpoint::QUESTION;
@@ -44,7 +44,11 @@ pub(super) async fn answer(node: &RaftApi<impl Served>, request: Request<Incomin
     let client_addrs = ClientAddrs::in_headers(headers);
     let is_main = !peers::is_urgent(headers);
     let dialled = parse_header::<String>(headers, &HOST);
+    let users_epoch = parse_header(headers, &USERS);
     let mut reply = accept(request);
+    if let Some(epoch) = users_epoch.filter(|_| reply.status() == StatusCode::SWITCHING_PROTOCOLS) {
+        node.info.logins.await_epoch(epoch);
+    }
     members.beginning().introduce(reply.headers_mut());
     // A founder may have received its peers' calls without having dialled them.
     if !reply.status().is_client_error() && hello_in(reply.headers()).is_some() {

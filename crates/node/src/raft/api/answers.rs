@@ -1,7 +1,7 @@
 //! Converts the Raft machine's errors into HTTP error responses.
 
 use hyper::StatusCode;
-use netbelt_protocols::kv::request::{Rejection, Reply};
+use netbelt_protocols::kv::request::{Rejection, Reply, UserError};
 use netbelt_protocols::raft;
 use netbelt_protocols::replicated::{Answer, RequestError};
 use serde::Serialize;
@@ -56,6 +56,13 @@ pub(super) fn rejection(why: Rejection, oldest: u64, latest: u64) -> Refusal {
                 &json!({ "error": error, "code": "future", "version": latest }),
             );
         }
+        Rejection::Denied(denial) => return denial.into(),
+        Rejection::Users(UserError::UserExists | UserError::RoleExists) => (StatusCode::CONFLICT, "user_exists"),
+        Rejection::Users(UserError::NoUser | UserError::NoRole) => (StatusCode::NOT_FOUND, "no_user"),
+        Rejection::Users(UserError::NoRootUser | UserError::NoRootRole | UserError::RootNeeded) => {
+            (StatusCode::CONFLICT, "needs_root")
+        }
+        Rejection::Users(_) => (StatusCode::BAD_REQUEST, "bad_user"),
         Rejection::NotEmpty => (StatusCode::CONFLICT, "not_empty"),
         Rejection::NoRestore => (StatusCode::GONE, "no_restore"),
         Rejection::BadRestore => (StatusCode::BAD_REQUEST, "bad_restore"),

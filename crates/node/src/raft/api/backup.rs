@@ -13,7 +13,9 @@ use hyper::body::Incoming;
 use hyper::header::{CONTENT_DISPOSITION, HeaderValue};
 use netbelt_client::http::{LAST, THROUGH};
 use netbelt_protocols::kv::backup::Writer;
+use netbelt_protocols::kv::caller::Caller;
 use netbelt_protocols::kv::request::Reply as StoreReply;
+use netbelt_protocols::kv::rights::Need;
 use netbelt_protocols::kv::view::ViewId;
 use netbelt_protocols::kv::{KeyValue, StoreNode};
 use netbelt_protocols::raft::Index;
@@ -30,14 +32,18 @@ use crate::http::exchange::transfers::{PART_BYTES, Part, Slot};
 use crate::reply::{BrokenOff, Refusal, Reply};
 
 /// Handles `GET /snapshot`.
-pub(super) async fn start(node: &Arc<StoreApi>, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn start(
+    node: &Arc<StoreApi>,
+    caller: &Caller,
+    request: &Request<Incoming>,
+) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout", "resume", "offset"])?;
     if let Some(rest) = node.backups.resume(&parameters).await? {
         return Ok(rest);
     }
     let open_timeout = parameters.timeout()?;
     let Opened { header, through, last, parts, slot } =
-        open(node, is_stale(&parameters)?, open_timeout, Format::Own).await?;
+        open(node, caller, is_stale(&parameters)?, open_timeout, Format::Own).await?;
     let mut reply = node.backups.start(slot, parts)?;
     let name = format!("attachment; filename=\"netbelt-{}.backup\"", header.version);
     reply.headers_mut().insert(THROUGH, HeaderValue::from(through.0));
@@ -64,6 +70,7 @@ pub(in crate::raft) struct Opened {
 
 pub(in crate::raft) async fn open(
     node: &Arc<StoreApi>,
+    caller: &Caller,
     stale: bool,
     open_timeout: Duration,
     format: Format,
@@ -73,6 +80,7 @@ pub(in crate::raft) async fn open(
     let slot_of_view = Arc::clone(&slot);
     let (opened, open_result) = oneshot::channel();
     let (parts, body) = mpsc::channel(1);
+    let logins = Arc::clone(&node.info.logins);
     let node = Arc::clone(node);
     // The backup reads from a frozen copy of the store. A separate task ensures that this copy is released even if the client disconnects.
     tokio::spawn(async move {
@@ -103,6 +111,7 @@ pub(in crate::raft) async fn open(
         }
     });
     let (header, through, last) = open_result.await.unwrap_or_else(|_| Err(RequestError::NoLeader.into()))?;
+    logins.permit(caller, Need::Inspect)?; // the users are now at least as new as the view
     Ok(Opened { header, through, last, parts: body, slot })
 }
 

@@ -72,7 +72,7 @@ impl Plan {
         let plan = move || {
             let mut head = Reader::default();
             outline.head.into_iter().try_for_each(|chunk| head.read(chunk, |_, _| {})).map_err(io::Error::other)?;
-            Ok(lay_out(header, head.may_be_stale(), &Vec::from_iter(head.leases()), items))
+            Ok(lay_out(header, head.may_be_stale(), &Vec::from_iter(head.leases()), &head.users(), items))
         };
         let layout = threads::blocking("backup", plan).await;
         let layout = layout.inspect_err(|error| tracing::warn!("cannot send a backup: {error}")).ok()?;

@@ -10,7 +10,7 @@ use netbelt_protocols::kv::{self, Condition, Operation, SessionRequest};
 use netbelt_wire::defaults::{MAX_LIST_LIMIT, MAX_REQUEST_TIMEOUT};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 
-use crate::http::access::gate::{self, Caller};
+use crate::http::access::gate::{self, Offer, Remote};
 use crate::http::access::origin;
 use crate::http::exchange::events;
 use crate::http::exchange::request::{Parameters, node_id};
@@ -111,14 +111,10 @@ fn check_access(request: &Request<&[u8]>, keyring: &Keyring) {
         assert!(request.headers().get_all("sec-fetch-site").iter().all(|site| site != "cross-site"));
         assert!(request.headers().get_all(ORIGIN).iter().all(|origin| origin.as_bytes().starts_with(b"http")));
     }
-    let caller = Caller {
-        ip: [127, 0, 0, 1].into(),
-        is_encrypted: true,
-        certificate: None,
-        client_key: None,
-        is_certified: false,
-    };
-    if gate::admit(&mut request.clone(), &caller, keyring, false).is_ok() && request.method() != Method::OPTIONS {
+    let remote =
+        Remote { ip: [127, 0, 0, 1].into(), is_encrypted: true, certificate: None, client_key: None, subject: None };
+    let offer = Offer { has_etcd: false, logins: None };
+    if gate::admit(&mut request.clone(), &remote, keyring, offer).is_ok() && request.method() != Method::OPTIONS {
         let is_probe = ["/health", "/livez", "/readyz"].iter().any(|path| request.uri().path().starts_with(path));
         // The shortest accepted header is etcd's bare token of 48 digits.
         assert!(is_probe || request.headers().get(AUTHORIZATION).is_some_and(|header| header.len() >= 48));

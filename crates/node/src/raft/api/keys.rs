@@ -3,6 +3,7 @@
 use hyper::body::{Bytes, Incoming};
 use hyper::http::request::Parts;
 use hyper::{Request, StatusCode};
+use netbelt_protocols::kv::caller::Caller;
 use netbelt_protocols::kv::command::{EncodedRequest, Operation, Outcome, SessionRequest, Versioned};
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::request::{self as store, OpResult, Read};
@@ -22,13 +23,14 @@ use crate::reply::{Refusal, Reply, json};
 
 /// Keeps the head of the request out of the future, except for its headers. These are freed just before those of the response are
 /// allocated, which is the allocator's fastest case.
-pub(super) fn set(
-    node: &StoreApi,
+pub(super) fn set<'a>(
+    node: &'a StoreApi,
+    caller: &'a Caller,
     request: Request<Incoming>,
 ) -> Result<impl Future<Output = Result<Reply, Refusal>>, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
     let condition = condition_of(request.headers())?;
-    let call = Call::of(&parameters, request.headers())?;
+    let call = Call::of(node, caller, &parameters, request.headers())?;
     let (Parts { headers, .. }, body) = request.into_parts();
     Ok(async move {
         let (body, reservation) = node.memory.body(body).await?;
@@ -38,7 +40,7 @@ pub(super) fn set(
         }
         let write = EncodedRequest::set(key.clone(), value.clone(), lifetime, condition, call.session);
         let write = write.map_err(|why| rejection(why, 0, 0))?;
-        let reply = node.write(write, call.timeout).await?;
+        let reply = node.write(write, caller, call.timeout).await?;
         drop(headers);
         Ok(match written(reply)? {
             (Outcome::Set { version }, lease) => {
@@ -49,42 +51,59 @@ pub(super) fn set(
     })
 }
 
-pub(super) async fn delete(node: &StoreApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
+pub(super) async fn delete(
+    node: &StoreApi,
+    caller: &Caller,
+    request: &Request<Incoming>,
+    key: &str,
+) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
     let key = binary_key_in_path(key)?;
     let operation = Operation::Delete { key: key.clone(), condition: condition_of(request.headers())? };
-    let Call { session, timeout, .. } = Call::of(&parameters, request.headers())?;
+    let Call { session, timeout, .. } = Call::of(node, caller, &parameters, request.headers())?;
     let write = SessionRequest { session, operation }.encode();
-    Ok(match written(node.write(write, timeout).await?)?.0 {
+    Ok(match written(node.write(write, caller, timeout).await?)?.0 {
         Outcome::Deleted { existed } => deleted(&key, existed),
         other => not_written(&node.memory, &key, &other),
     })
 }
 
-pub(super) async fn delete_prefix(node: &StoreApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn delete_prefix(
+    node: &StoreApi,
+    caller: &Caller,
+    request: &Request<Incoming>,
+) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse_binary(request.uri().query(), &["prefix", "timeout"], &["prefix"])?;
     let Some(prefix @ [_, ..]) = parameters.bytes("prefix") else {
         return Err(Refusal::bad_request("DELETE /kv needs a prefix that is not empty"));
     };
     refuse_conditions(request.headers())?;
     let delete = Op::Delete(Delete { span: Span::prefix(Bytes::copy_from_slice(prefix)), previous: false });
-    let (version, _, results) = parts(run(node, delete.into(), Call::of(&parameters, request.headers())?).await?);
+    let (version, _, results) =
+        parts(run(node, delete.into(), Call::of(node, caller, &parameters, request.headers())?).await?);
     let deleted = if let Some([OpResult::Delete { deleted, .. }]) = results.as_deref() { Some(deleted) } else { None };
     Ok(json(StatusCode::OK, &serde_json::json!({ "deleted": deleted, "version": version })))
 }
 
-pub(super) async fn get(node: &StoreApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
+pub(super) async fn get(
+    node: &StoreApi,
+    caller: &Caller,
+    request: &Request<Incoming>,
+    key: &str,
+) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["version", "consistency", "timeout"])?;
     let key = binary_key_in_path(key)?;
     let reply = if parameters.get("version").is_some() || is_stale(&parameters)? {
-        Box::pin(read(node, txn::page(Span::Key(key.clone()), version_in(&parameters)?, 1), &parameters)).await?
+        Box::pin(read(node, caller, txn::page(Span::Key(key.clone()), version_in(&parameters)?, 1), &parameters))
+            .await?
     } else {
-        node.call(Ask::Read(Read::Key(key.clone())), parameters.timeout()?).await??
+        let timeout = parameters.timeout()?;
+        node.call(Ask::Read(Read::Key(key.clone()).signed(caller)), timeout).await??.accepted()?
     };
     Ok(reply.into_record().map_or_else(|| not_found(&key), |record| item(&key, &record.current, record.lease)))
 }
 
-pub(super) async fn list(node: &StoreApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn list(node: &StoreApi, caller: &Caller, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let names = ["prefix", "after", "limit", "version", "consistency", "timeout"];
     let parameters = Parameters::parse_binary(request.uri().query(), &names, &["prefix", "after"])?;
     let mut span = Span::prefix(Bytes::copy_from_slice(parameters.bytes("prefix").unwrap_or_default()));
@@ -94,15 +113,19 @@ pub(super) async fn list(node: &StoreApi, request: &Request<Incoming>) -> Result
     // A header, because a client must be able to ask a node that ignores it.
     let keys_only = request.headers().get("prefer").is_some_and(|value| value == "return=minimal");
     let page = Get { keys_only, ..txn::page(span, version_in(&parameters)?, limit_of(&parameters)?) };
-    let (version, _, results) = parts(read(node, page, &parameters).await?);
+    let (version, _, results) = parts(read(node, caller, page, &parameters).await?);
     let Some([OpResult::Get { items, more, .. }]) = results.as_deref() else { unreachable!("a read has its results") };
     Ok(listing(items, *more, version_in(&parameters)?.unwrap_or(version)))
 }
 
-pub(super) async fn transaction(node: &StoreApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn transaction(
+    node: &StoreApi,
+    caller: &Caller,
+    request: Request<Incoming>,
+) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let parameters = Parameters::parse(head.uri.query(), &["consistency", "timeout"])?;
-    let call = Call::of(&parameters, &head.headers)?;
+    let call = Call::of(node, caller, &parameters, &head.headers)?;
     refuse_conditions(&head.headers)?;
     let (body, _reservation) = node.memory.body(body).await?;
     let txn = txn::parse(&body)?;
@@ -134,11 +157,21 @@ fn version_in(parameters: &Parameters<'_>) -> Result<Option<u64>, Refusal> {
 }
 
 /// Reads a page with the `consistency` of the request.
-async fn read(node: &StoreApi, page: Get, parameters: &Parameters<'_>) -> Result<store::Reply, Refusal> {
-    run(node, Op::Get(page).into(), Call { stale: is_stale(parameters)?, ..Call::within(parameters.timeout()?) }).await
+async fn read(
+    node: &StoreApi,
+    caller: &Caller,
+    page: Get,
+    parameters: &Parameters<'_>,
+) -> Result<store::Reply, Refusal> {
+    run(
+        node,
+        Op::Get(page).into(),
+        Call { stale: is_stale(parameters)?, ..Call::within(caller, parameters.timeout()?) },
+    )
+    .await
 }
 
-async fn run(node: &StoreApi, txn: Txn, call: Call) -> Result<store::Reply, Refusal> {
+async fn run(node: &StoreApi, txn: Txn, call: Call<'_>) -> Result<store::Reply, Refusal> {
     node.execute(store::Request::Txn(txn), call).await?.accepted()
 }
 

@@ -2,6 +2,7 @@
 
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
+use netbelt_protocols::kv::caller::Caller;
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::request::{self as store, LeaseInfo, Rejection};
 use serde::{Deserialize, Serialize};
@@ -17,7 +18,12 @@ pub(super) fn handles_path(path: &str) -> bool {
     path == "/leases" || path.starts_with("/leases/")
 }
 
-pub(super) async fn route(node: &StoreApi, method: &Method, request: Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn route(
+    node: &StoreApi,
+    caller: &Caller,
+    method: &Method,
+    request: Request<Incoming>,
+) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let id = head.uri.path().strip_prefix("/leases/");
     let names: &[_] = match (method, id) {
@@ -26,7 +32,7 @@ pub(super) async fn route(node: &StoreApi, method: &Method, request: Request<Inc
         _ => &["timeout"],
     };
     let parameters = Parameters::parse(head.uri.query(), names)?;
-    let call = Call::of(&parameters, &head.headers)?;
+    let call = Call::of(node, caller, &parameters, &head.headers)?;
     match (method, id, id.and_then(|id| id.strip_suffix("/keep-alive"))) {
         (&Method::POST, None, _) => {
             let Grant { ttl } = from_json_like(&node.memory.body(body).await?.0, r#"{"ttl":"30s"}"#)?;
@@ -49,20 +55,20 @@ pub(super) async fn route(node: &StoreApi, method: &Method, request: Request<Inc
     }
 }
 
-async fn leases(node: &StoreApi, request: store::Request, call: Call) -> Result<Vec<LeaseInfo>, Refusal> {
+async fn leases(node: &StoreApi, request: store::Request, call: Call<'_>) -> Result<Vec<LeaseInfo>, Refusal> {
     let store::Reply::Leases { leases, .. } = node.execute(request, call).await?.accepted()? else {
         unreachable!("each kind of request has its kind of reply")
     };
     Ok(leases)
 }
 
-async fn show(node: &StoreApi, request: store::Request, call: Call) -> Result<Reply, Refusal> {
+async fn show(node: &StoreApi, request: store::Request, call: Call<'_>) -> Result<Reply, Refusal> {
     let with_keys = request.is_read();
     let lease = leases(node, request, call).await?.pop().ok_or_else(|| rejection(Rejection::NoLease, 0, 0))?;
     json_if_it_fits(&LeaseJson::new(&lease, with_keys))
 }
 
-async fn list(node: &StoreApi, parameters: &Parameters<'_>, call: Call) -> Result<Reply, Refusal> {
+async fn list(node: &StoreApi, parameters: &Parameters<'_>, call: Call<'_>) -> Result<Reply, Refusal> {
     let after = parameters.get("after").map(lease_id).transpose()?;
     let limit = limit_of(parameters)?;
     let mut found = leases(node, store::Request::Leases { after, limit: limit as u64 + 1 }, call).await?;
@@ -73,7 +79,7 @@ async fn list(node: &StoreApi, parameters: &Parameters<'_>, call: Call) -> Resul
     Ok(json(StatusCode::OK, &serde_json::json!({ "leases": leases, "more": more, "next": next })))
 }
 
-async fn revoke(node: &StoreApi, id: LeaseId, call: Call) -> Result<Reply, Refusal> {
+async fn revoke(node: &StoreApi, id: LeaseId, call: Call<'_>) -> Result<Reply, Refusal> {
     let store::Reply::Done { version } = node.execute(store::Request::Revoke(id), call).await?.accepted()? else {
         unreachable!("each kind of request has its kind of reply")
     };

@@ -16,10 +16,13 @@ use hyper::{Method, Request, StatusCode};
 use netbelt_base::helpers::or_never;
 use netbelt_client::binary::with_bytes;
 use netbelt_protocols::kv::StoreNode;
+use netbelt_protocols::kv::caller::Caller;
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::lock::{self, MAX_NAME_BYTES, Place};
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::request::{OpResult, Rejection, Reply, Request as StoreRequest};
+use netbelt_protocols::kv::rights::Need;
+use netbelt_protocols::kv::roles::Access;
 use netbelt_protocols::kv::txn::{Compare, Delete, Get, Op, Relation, Span, Target, Txn};
 use netbelt_wire::defaults::{MAX_LIST_LIMIT, REQUEST_TIMEOUT};
 use serde::Deserialize;
@@ -67,16 +70,21 @@ pub(in crate::raft) fn too_many_waiters() -> String {
 /// Joins the queue unless `lease` is in it, and waits for the lock. Cancelling the future leaves the key in the queue.
 pub(in crate::raft) async fn acquire(
     node: &StoreApi,
+    caller: &Caller,
     name: &[u8],
     lease: LeaseId,
     value: Bytes,
     wait: Option<Duration>,
 ) -> Result<Acquired, Refusal> {
+    let span = lock::span(name);
+    let need = Need::Keys(Access::ReadWrite, &span);
+    node.permit(caller, need).await?;
     let queue = node.lock_queues.open(name);
     let end = wait.and_then(|wait| Instant::now().checked_add(wait));
-    let execute = |txn| node.execute(StoreRequest::Txn(txn), Call::within(REQUEST_TIMEOUT));
+    let execute = |txn| node.execute(StoreRequest::Txn(txn), Call::within(caller, REQUEST_TIMEOUT));
     // A repeated request needs no log entry, and so also works if the store is full.
-    let mut reply = read(node, Get::new(Span::Key(lock::key(name, lease))), Call::within(REQUEST_TIMEOUT)).await?;
+    let mut reply =
+        read(node, Get::new(Span::Key(lock::key(name, lease))), Call::within(caller, REQUEST_TIMEOUT)).await?;
     if lock::entered(&reply).is_none() {
         reply = execute(lock::enter(name, lease, value)).await?;
     }
@@ -94,8 +102,9 @@ pub(in crate::raft) async fn acquire(
         let mut slot = None;
         let mut turn = None;
         loop {
-            let (place, version) = place(node, &queue, lease, &item).await?;
+            let (place, version) = place(node, caller, &queue, lease, &item).await?;
             drop(turn.take());
+            node.info.logins.permit(caller, need)?; // the wait may have outlasted the permission
             let behind = match place {
                 Place::Holds => return Ok(Acquired::Held { item, version }),
                 Place::Lost => return Ok(Acquired::LeaseEnded),
@@ -119,14 +128,22 @@ pub(in crate::raft) async fn acquire(
     };
     // A 503 would promise that nothing has changed.
     waited.await.map_err(|refusal: Refusal| {
+        if refusal.status().is_client_error() && refusal.denial().is_some() {
+            return refusal;
+        }
         let why = format!("{}. {KEEPS_PLACE}", refusal.into_parts().1);
         Refusal::new(StatusCode::GATEWAY_TIMEOUT, &why)
     })
 }
 
 /// Leaves the queue unless `lease` holds the lock, because its client may have repeated the request at another node.
-pub(in crate::raft) async fn stop_waiting(node: &StoreApi, name: &[u8], lease: LeaseId) -> Result<(), Refusal> {
-    let execute = |txn| node.execute(StoreRequest::Txn(txn), Call::within(REQUEST_TIMEOUT));
+pub(in crate::raft) async fn stop_waiting(
+    node: &StoreApi,
+    caller: &Caller,
+    name: &[u8],
+    lease: LeaseId,
+) -> Result<(), Refusal> {
+    let execute = |txn| node.execute(StoreRequest::Txn(txn), Call::within(caller, REQUEST_TIMEOUT));
     let queue = node.lock_queues.open(name);
     let span = Span::Key(lock::key(name, lease));
     let own = lock::entered(&execute(Op::Get(Get::new(span.clone())).into()).await?);
@@ -136,14 +153,20 @@ pub(in crate::raft) async fn stop_waiting(node: &StoreApi, name: &[u8], lease: L
         let target = Target::Created(record.created.cast_signed());
         Compare { span: Span::Key(key.clone()), relation: Relation::Equal, target }
     };
-    while let (Place::Behind(rival), _) = place(node, &queue, lease, &own).await? {
+    while let (Place::Behind(rival), _) = place(node, caller, &queue, lease, &own).await? {
         execute(Txn { compares: vec![exists(&own), exists(&rival)], ..delete.clone().into() }).await?.accepted()?;
     }
     Ok(())
 }
 
 /// Returns the place of the contender `own`, and the version of the store.
-async fn place(node: &StoreApi, queue: &OpenQueue<'_>, lease: LeaseId, own: &Item) -> Result<(Place, u64), Refusal> {
+async fn place(
+    node: &StoreApi,
+    caller: &Caller,
+    queue: &OpenQueue<'_>,
+    lease: LeaseId,
+    own: &Item,
+) -> Result<(Place, u64), Refusal> {
     if let Some(found) = queue.place(own).await? {
         return Ok(found);
     }
@@ -152,7 +175,7 @@ async fn place(node: &StoreApi, queue: &OpenQueue<'_>, lease: LeaseId, own: &Ite
     if let Some(Op::Get(before)) = look.success.last_mut() {
         before.limit = LOOK_LIMIT;
     }
-    let reply = node.execute(StoreRequest::Txn(look), Call::within(REQUEST_TIMEOUT)).await?.accepted()?;
+    let reply = node.execute(StoreRequest::Txn(look), Call::within(caller, REQUEST_TIMEOUT)).await?.accepted()?;
     let is_rival = |Item { key, record }: &Item| lock::name_of(key) == Some(name) && lock::is_attached(key, record);
     let is_attached = lock::gets(&reply).next().is_some_and(|(own, _)| own.iter().all(is_rival));
     match lock::place(&reply, own.record.created) {
@@ -169,18 +192,21 @@ async fn place(node: &StoreApi, queue: &OpenQueue<'_>, lease: LeaseId, own: &Ite
 /// Returns the version `at` or else the current one, and the holder and the waiters at that version if the history has it.
 pub(in crate::raft) async fn contenders(
     node: &StoreApi,
+    caller: &Caller,
     name: &[u8],
     at: Option<u64>,
 ) -> Result<(u64, Option<Vec<Item>>), Refusal> {
     let name = name.to_vec();
+    let caller = caller.clone();
     let list = move |machine: &StoreNode| {
+        machine.store().permit(&caller, Need::Keys(Access::Read, &lock::span(&name)))?;
         let version = at.unwrap_or_else(|| machine.store().version());
-        (version, machine.state().contenders(&name, version))
+        Ok((version, machine.state().contenders(&name, version)))
     };
-    node.inspect_whole(list).await
+    node.inspect_whole(list).await?
 }
 
-async fn read(node: &StoreApi, get: Get, call: Call) -> Result<Reply, Refusal> {
+async fn read(node: &StoreApi, get: Get, call: Call<'_>) -> Result<Reply, Refusal> {
     node.execute(StoreRequest::Txn(Op::Get(get).into()), call).await?.accepted()
 }
 
@@ -191,6 +217,7 @@ fn version_of(reply: &Reply) -> u64 {
 /// Handles `/locks/NAME`. `name` is percent-encoded.
 pub(super) async fn route(
     node: &StoreApi,
+    caller: &Caller,
     method: &Method,
     request: Request<Incoming>,
     name: &str,
@@ -201,9 +228,9 @@ pub(super) async fn route(
         return Err(Refusal::with_code(StatusCode::BAD_REQUEST, "bad_key", &why));
     }
     let body = match *method {
-        Method::POST => take(node, request, &name).await?,
-        Method::DELETE => release(node, &request, &name).await?,
-        Method::GET => show(node, &request, &name).await?,
+        Method::POST => take(node, caller, request, &name).await?,
+        Method::DELETE => release(node, caller, &request, &name).await?,
+        Method::GET => show(node, caller, &request, &name).await?,
         _ => {
             let usage = "POST /locks/NAME {\"lease\"} waits for it, DELETE /locks/NAME?lease= releases it, GET shows the holder";
             return Err(Refusal::method("DELETE, GET, HEAD, POST", usage));
@@ -220,13 +247,13 @@ struct TakeBody {
     value_base64: Option<String>,
 }
 
-async fn take(node: &StoreApi, request: Request<Incoming>, name: &[u8]) -> Result<Value, Refusal> {
+async fn take(node: &StoreApi, caller: &Caller, request: Request<Incoming>, name: &[u8]) -> Result<Value, Refusal> {
     let wait = Parameters::parse(request.uri().query(), &["timeout"])?.timeout()?;
     let (body, _reservation) = node.memory.body(request.into_body()).await?;
     let TakeBody { lease, value, value_base64 } =
         from_json_like(&body, r#"{"lease":"ID"}, with an id from POST /leases"#)?;
     let value = binary::optional("value", value, value_base64)?.unwrap_or_default();
-    match acquire(node, name, lease_id(&lease)?, value, Some(wait)).await? {
+    match acquire(node, caller, name, lease_id(&lease)?, value, Some(wait)).await? {
         Acquired::Held { item, .. } => Ok(contender(&item)),
         Acquired::Waiting { item, behind } => {
             let why = "the lock is held. The lease keeps its place: repeat the request, or DELETE /locks/NAME?lease=";
@@ -244,12 +271,12 @@ async fn take(node: &StoreApi, request: Request<Incoming>, name: &[u8]) -> Resul
     }
 }
 
-async fn release(node: &StoreApi, request: &Request<Incoming>, name: &[u8]) -> Result<Value, Refusal> {
+async fn release(node: &StoreApi, caller: &Caller, request: &Request<Incoming>, name: &[u8]) -> Result<Value, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["lease", "timeout"])?;
     let lease = parameters.get("lease").ok_or_else(|| Refusal::bad_request("the parameter lease is missing"))?;
     let key = lock::key(name, lease_id(lease)?);
     let delete = Op::Delete(Delete { span: Span::Key(key.clone()), previous: false });
-    let call = Call::of(&parameters, request.headers())?;
+    let call = Call::of(node, caller, &parameters, request.headers())?;
     let released = match node.execute(StoreRequest::Txn(delete.into()), call).await?.accepted()? {
         Reply::Txn { results: Some(results), .. } => Some(matches!(results[..], [OpResult::Delete { deleted: 1, .. }])),
         _ => None, // a late retry
@@ -257,11 +284,11 @@ async fn release(node: &StoreApi, request: &Request<Incoming>, name: &[u8]) -> R
     Ok(with_bytes(json!({ "released": released }), "key", &key))
 }
 
-async fn show(node: &StoreApi, request: &Request<Incoming>, name: &[u8]) -> Result<Value, Refusal> {
+async fn show(node: &StoreApi, caller: &Caller, request: &Request<Incoming>, name: &[u8]) -> Result<Value, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout"])?;
-    let call = Call::of(&parameters, request.headers())?;
-    read(node, Get::new(Span::Key(Bytes::copy_from_slice(name))), call).await?; // waits until this node is current
-    let (version, queue) = contenders(node, name, None).await?;
+    let call = Call::of(node, caller, &parameters, request.headers())?;
+    read(node, Get::new(Span::Key([name, b"/"].concat().into())), call).await?; // waits until this node is current
+    let (version, queue) = contenders(node, caller, name, None).await?;
     let mut queue = queue.iter().flatten();
     let holder = queue.next().map(|item| with_bytes(contender(item), "value", &item.record.current.value));
     let waiters: Vec<_> = queue.by_ref().take(MAX_LIST_LIMIT).map(contender).collect();

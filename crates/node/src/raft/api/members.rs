@@ -23,12 +23,14 @@ use hyper::body::Incoming;
 use hyper::header::HeaderName;
 use hyper::{Method, Request, StatusCode};
 use netbelt_client::documents::RaftMember;
+use netbelt_protocols::kv::caller::Caller;
+use netbelt_protocols::kv::rights::Need;
 use netbelt_protocols::raft::{Change, Configuration, Seat};
 use netbelt_protocols::replicated::{Administration, Ask, RequestError};
 use netbelt_wire::node_id::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::member_rows::rows;
+use super::member_rows::{data_format, rows};
 use super::node::{RaftApi, is_stale};
 use crate::http::exchange::request::{Parameters, from_json, node_id, percent_decode};
 use crate::http::monitoring::monitor::health_status;
@@ -36,7 +38,7 @@ use crate::identity::data_dir::STORE_FORMAT;
 use crate::identity::random_id::{MemberAddr, RandomId};
 use crate::net::header::parse_header;
 use crate::net::peer_addrs::is_addr;
-use crate::peering::hello::APPLIES;
+use crate::peering::upgrade::APPLIES;
 use crate::raft::store::figures::Served;
 use crate::reply::{Refusal, Reply, json};
 
@@ -49,20 +51,21 @@ pub(super) fn handles_path(path: &str) -> bool {
 
 pub(super) async fn route(
     node: &RaftApi<impl Served>,
+    caller: &Caller,
     method: &Method,
     request: Request<Incoming>,
 ) -> Result<Reply, Refusal> {
     let path = request.uri().path().to_owned();
     match (method, path.as_str(), path.strip_prefix("/members/")) {
         (&Method::GET, "/members", _) => list(node, &request).await,
-        (&Method::POST, "/members", _) => add_member(node, request).await,
+        (&Method::POST, "/members", _) => add_member(node, caller, request).await,
         (&Method::GET, "/leader", _) => leader(node).await,
-        (&Method::POST, "/leader", _) => change_leader(node, request).await,
+        (&Method::POST, "/leader", _) => change_leader(node, caller, request).await,
         (_, _, Some(id)) if id.ends_with("/vouch") => match *method {
             Method::POST => vouch(node, id.trim_end_matches("/vouch")),
             _ => Err(Refusal::method("POST", "POST /members/ID/vouch accepts the next start of a member")),
         },
-        (&Method::DELETE, _, Some(id)) => remove_member(node, &request, id).await,
+        (&Method::DELETE, _, Some(id)) => remove_member(node, caller, &request, id).await,
         (_, "/members", _) => {
             let usage = "GET /members lists the members, POST /members {\"id\",\"addr\"} adds one, DELETE /members/ID removes one";
             Err(Refusal::method("GET, HEAD, POST", usage))
@@ -96,11 +99,23 @@ async fn list(node: &RaftApi<impl Served>, request: &Request<Incoming>) -> Resul
     Ok(json(StatusCode::OK, &serde_json::json!({ "members": rows })))
 }
 
-async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> Result<Reply, Refusal> {
+async fn add_member(
+    node: &RaftApi<impl Served>,
+    caller: &Caller,
+    request: Request<Incoming>,
+) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let timeout = Parameters::parse(head.uri.query(), &["timeout"])?.timeout()?;
     let (body, _room) = node.memory.body(body).await?;
     let Addition { id, addr, incarnation, service } = from_json(&body)?;
+    // A node without a key or a certificate cannot log in. It joins only at an address that root has added.
+    let is_open_to_peers = node.info.settings.keyring.as_ref().is_none_or(|keys| keys.allows_plain);
+    let may_be_added = incarnation.is_some() && *caller == Caller::Anonymous && is_open_to_peers;
+    let check_caller = || node.info.logins.permit(caller, Need::Administer);
+    if !may_be_added && check_caller().is_err() {
+        barrier(node, timeout).await?; // this node may lack a new role
+        check_caller()?;
+    }
     // Only a node that asks for itself sends its incarnation.
     if incarnation.is_some() && service.as_deref() != node.info.settings.service {
         let own = node.info.settings.service.unwrap_or("raft-node");
@@ -124,11 +139,12 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
         return Err(Refusal::with_body(StatusCode::SERVICE_UNAVAILABLE, &body));
     }
     require_cluster(node).await?;
-    if incarnation.is_some() && parse_header(&head.headers, &HeaderName::from_static(APPLIES)) < Some(STORE_FORMAT) {
-        return Err(Refusal::new(StatusCode::CONFLICT, &format!("the netbelt on {id} is too old. Upgrade it")));
-    }
     // This node's configuration may be stale, so perform a linearizable read first.
     barrier(node, timeout).await?;
+    let format = node.machine.inspect(data_format).await?.max(STORE_FORMAT);
+    if incarnation.is_some() && parse_header(&head.headers, &HeaderName::from_static(APPLIES)) < Some(format) {
+        return Err(Refusal::new(StatusCode::CONFLICT, &format!("the netbelt on {id} is too old. Upgrade it")));
+    }
     let info = node.info.clone();
     let known = node.info.members.known_peers();
     let (configuration, cluster, rows) = node
@@ -158,6 +174,18 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
     };
     let mut at_addr = configuration.members().values().filter(|other| Seat::strip(&other.addr) == wanted.addr);
     let reserved = if member.is_none() { at_addr.find_map(|other| Seat::vacant(&other.addr)) } else { None };
+    let was_added = reserved.is_some() || has.as_ref().is_some_and(|has| has.addr == wanted.addr);
+    match check_caller() {
+        Err(_) if may_be_added && was_added => {}
+        Err(denial) if may_be_added => {
+            let addr = &wanted.addr;
+            let why = format!(
+                "this cluster has users, so root must add {id} first: raft-ctl members add {id}={addr}, or etcdctl member add"
+            );
+            return Err(Refusal::denied(denial, &why));
+        }
+        checked => checked?,
+    }
     if reserved.is_none() && member.is_none() && is_stranger {
         let why = format!(
             "{id} has another --initial-cluster-token than {}, and was not added. Correct its --initial-cluster, or to join this \
@@ -204,16 +232,27 @@ fn seat_mismatch(configuration: &Configuration, id: NodeId, addr: &str) -> Optio
     })
 }
 
-async fn remove_member(node: &RaftApi<impl Served>, request: &Request<Incoming>, id: &str) -> Result<Reply, Refusal> {
+async fn remove_member(
+    node: &RaftApi<impl Served>,
+    caller: &Caller,
+    request: &Request<Incoming>,
+    id: &str,
+) -> Result<Reply, Refusal> {
     let timeout = Parameters::parse(request.uri().query(), &["timeout"])?.timeout()?;
     let id = id_in_path(id)?;
-    remove(node, id, timeout).await?;
+    remove(node, caller, id, timeout).await?;
     Ok(json(StatusCode::OK, &serde_json::json!({ "id": id.as_str(), "removed": true })))
 }
 
-pub(in crate::raft) async fn remove(node: &RaftApi<impl Served>, id: NodeId, timeout: Duration) -> Result<(), Refusal> {
+pub(in crate::raft) async fn remove(
+    node: &RaftApi<impl Served>,
+    caller: &Caller,
+    id: NodeId,
+    timeout: Duration,
+) -> Result<(), Refusal> {
     require_cluster(node).await?;
     barrier(node, timeout).await?;
+    node.info.logins.permit(caller, Need::Administer)?;
     let info = node.info.clone();
     let needed = node
         .machine
@@ -243,18 +282,36 @@ fn vouch(node: &RaftApi<impl Served>, id: &str) -> Result<Reply, Refusal> {
     }
 }
 
-async fn change_leader(node: &RaftApi<impl Served>, request: Request<Incoming>) -> Result<Reply, Refusal> {
+async fn change_leader(
+    node: &RaftApi<impl Served>,
+    caller: &Caller,
+    request: Request<Incoming>,
+) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let timeout = Parameters::parse(head.uri.query(), &["timeout"])?.timeout()?;
     let (body, _room) = node.memory.body(body).await?;
     let Transfer { to } = if body.is_empty() { Transfer { to: None } } else { from_json(&body)? };
     let to = to.map(|to| node_id(&to)).transpose()?;
     require_cluster(node).await?;
-    administer(node, Administration::Transfer(to), timeout).await?;
+    transfer(node, caller, to, timeout).await?;
     // Look up the new leader. The lookup fails if this node is stopping. The transfer has succeeded, so report success in that case too.
     let leader = node.machine.inspect(|machine| machine.raft().leader()).await.unwrap_or(to);
     let leader = leader.as_ref().map(NodeId::as_str);
     Ok(json(StatusCode::OK, &serde_json::json!({ "leader": leader, "leaderId": leader })))
+}
+
+pub(in crate::raft) async fn transfer(
+    node: &RaftApi<impl Served>,
+    caller: &Caller,
+    to: Option<NodeId>,
+    timeout: Duration,
+) -> Result<(), Refusal> {
+    // A transfer has no entry in which the log could check its caller.
+    if *caller != Caller::Root && node.info.logins.users().have_existed() {
+        barrier(node, timeout).await?;
+        node.info.logins.permit(caller, Need::Administer)?;
+    }
+    administer(node, Administration::Transfer(to), timeout).await
 }
 
 /// Asks the leader to change the membership or to transfer its leadership.

@@ -5,6 +5,7 @@
 //! | `/kv`, `/txn` | see `keys` |
 //! | `/leases` | see `leases` |
 //! | `/locks/NAME` | see `locks` |
+//! | `/users`, `/auth` | see `users` |
 //! | `/members`, `/leader` | see `members` |
 //! | `POST /snapshot` | writes a snapshot into this node's log and discards the entries that it replaces: `{"snapshotIndex"}` |
 //! | `GET /snapshot` | a backup, see [`backup`] |
@@ -23,12 +24,16 @@
 //! long the node works on a request, and makes it wait for a leader even during an `outage`. `?consistency=stale` reads this node's
 //! local state.
 //!
+//! With users, `rules` has what each route needs, and `door` identifies the caller.
+//!
 //! Errors have the body `{"error": ...}`. After 4xx or 503, the request had no effect. The outcome is unknown after 504, and after a 409
 //! for an `Idempotency-Key` that the cluster no longer stores. Cross-origin browser requests are rejected, see `http::access::origin`.
 
+pub(super) mod accounts;
 mod admission;
 mod answers;
 pub mod backup;
+mod door;
 mod etcd_backup;
 mod events;
 pub mod fuzzing;
@@ -43,6 +48,7 @@ pub(super) mod outage;
 mod readiness;
 mod restore;
 mod routes;
+mod rules;
 mod service;
 mod status;
 mod store;
@@ -50,13 +56,15 @@ mod switch;
 #[cfg(test)]
 mod tests;
 mod txn;
+mod users;
 mod versions;
 mod watch;
 
+pub use accounts::RootPassword;
 pub(crate) use listeners::Listeners;
 pub(super) use member_rows::rows as member_rows;
 pub(crate) use members::TOKEN;
-pub(super) use members::{administer, remove as remove_member};
+pub(super) use members::{administer, remove as remove_member, transfer};
 pub(crate) use node::RaftApi;
 pub use routes::Api;
 pub(crate) use service::ServiceApi;

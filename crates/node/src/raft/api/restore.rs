@@ -4,6 +4,7 @@
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
 use netbelt_base::threads;
+use netbelt_protocols::kv::caller::Caller;
 use netbelt_protocols::kv::request::{Reply as StoreReply, Request as StoreRequest};
 use netbelt_protocols::kv::room::ceiling;
 use netbelt_protocols::kv::staging::{Restore, Summary};
@@ -34,9 +35,9 @@ pub(super) async fn room(node: &StoreApi) -> Result<Reply, Refusal> {
     }
 }
 
-pub(super) async fn step(node: &StoreApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn step(node: &StoreApi, caller: &Caller, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
-    let call = Call::of(&Parameters::parse(head.uri.query(), &["timeout"])?, &head.headers)?;
+    let call = Call::of(node, caller, &Parameters::parse(head.uri.query(), &["timeout"])?, &head.headers)?;
     let (body, _reservation) = node.memory.body(body).await?;
     let mut restore = Restore::decode(body).map_err(|error| {
         Refusal::bad_request(&format!("the body is no part of a restore: {error}. Use raft-ctl restore"))

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, StatusCode};
+use netbelt_protocols::kv::caller::Caller;
 use netbelt_protocols::replicated::Ask;
 use netbelt_protocols::replicated::json::InJson;
 use netbelt_protocols::state_machine::JsonMachine;
@@ -38,7 +39,7 @@ impl<S: JsonMachine> ServiceApi<S> {
     }
 
     pub(crate) async fn remove_member(&self, id: NodeId, timeout: Duration) -> Result<(), Refusal> {
-        members::remove(&self.0, id, timeout).await
+        members::remove(&self.0, &Caller::Root, id, timeout).await
     }
 
     async fn route(&self, request: Request<Incoming>, on_loopback: bool) -> Result<Reply, Refusal> {
@@ -47,7 +48,8 @@ impl<S: JsonMachine> ServiceApi<S> {
             (&Method::POST, path @ ("/command" | "/query")) => path == "/command",
             (_, path @ ("/command" | "/query")) => return Err(Refusal::method("POST", &format!("use POST {path}"))),
             (_, "/") => return welcome::SERVICE.answer(&request, self.0.info.id, &self.0.info.settings.addr, None),
-            _ => return routes::route(&self.0, request).await,
+            // A service has no users, and the gate has checked the key.
+            _ => return routes::route(&self.0, &Caller::Root, request).await,
         };
         let timeout = Parameters::parse(request.uri().query(), &["timeout"])?.timeout()?;
         let (body, reservation) = self.0.memory.body(request.into_body()).await?;

@@ -12,6 +12,7 @@ use prometheus_client::registry::Registry;
 use super::member_rows::{data_format, rows};
 use super::readiness::Readiness;
 use crate::disk::Reserve;
+use crate::http::access::logins::Logins;
 use crate::http::monitoring::checks::Faults;
 use crate::http::monitoring::monitor::{Monitored, lag_warning, ms};
 use crate::identity::data_dir;
@@ -35,6 +36,7 @@ pub(crate) struct NodeInfo {
     pub(crate) settings: Arc<Settings>,
     pub(crate) members: Arc<Members>,
     pub(crate) quota: Option<Arc<Quota>>,
+    pub(crate) logins: Arc<Logins>,
     pub(crate) disk: DiskMetrics,
     /// The disk space that the log reserves in case the disk fills up.
     pub(crate) reserve: Reserve,
@@ -52,6 +54,7 @@ impl NodeInfo {
             settings: Arc::clone(&endpoint.settings),
             members: Arc::clone(&endpoint.members),
             quota: endpoint.quota.clone(),
+            logins: Arc::clone(&endpoint.logins),
             disk,
             reserve,
             first_contact: Arc::default(),
@@ -77,6 +80,7 @@ impl<A: Served> Monitored<Replicated<A>> for NodeInfo {
             (None, Some(leader)) if self.cannot_connect_to(leader) => {
                 format!("this node cannot connect to its leader {leader}")
             }
+            (None, Some(_)) if let Some(why) = self.logins.closure() => why.to_owned(),
             (None, Some(_)) => return self.readiness.stall().map_or_else(Health::ok, Health::fault),
             (None, None) => match self.members.known_peers().refusal() {
                 Some(refusal) => refusal,
@@ -187,7 +191,8 @@ impl NodeInfo {
         let unhealthy = self.health_of(machine, halted.as_deref()).into_fault();
         let unready = unhealthy.clone().or_else(|| self.readiness.fault());
         let has_data = state.cluster().is_some() || state.version() > 0;
-        let is_readable = halted.is_none() && has_data && self.removal(raft).is_none();
+        let is_readable =
+            halted.is_none() && has_data && self.logins.closure().is_none() && self.removal(raft).is_none();
         Faults {
             unreadable: if is_readable { None } else { unready.clone() },
             halted,

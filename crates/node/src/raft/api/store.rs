@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use futures_util::future::{Either, FutureExt};
 use hyper::{HeaderMap, StatusCode};
+use netbelt_protocols::kv::caller::Caller;
 use netbelt_protocols::kv::holds::Hold;
-use netbelt_protocols::kv::request::{Read, Rejection, Reply, Request};
+use netbelt_protocols::kv::request::{Denial, Rejection, Reply, Request};
+use netbelt_protocols::kv::rights::Need;
 use netbelt_protocols::kv::txn::{Op, Span, Txn};
 use netbelt_protocols::kv::{EncodedRequest, KeyValue, SessionId, StoreNode};
 use netbelt_protocols::replicated::{Answer, Application, Ask, RequestError};
@@ -63,6 +65,13 @@ impl StoreApi {
         let shutdown = listeners.shutdown.clone();
         let recording = history::record_ages(Arc::clone(&node.info.ages), published.clone());
         tokio::spawn(shutdown.clone().run_until_cancelled_owned(recording));
+        let machine = node.machine.handle.clone();
+        let logins = Arc::clone(&node.info.logins);
+        let follow_users = move |machine: &StoreNode| {
+            logins.follow(machine.store().users());
+            None::<()>
+        };
+        tokio::spawn(async move { machine.until(follow_users).await }); // ends when the driver stops
         let watchers = Watchers::new(node.machine.handle.clone(), published, shutdown);
         Self {
             lock_queues: LockQueues::start(node.machine.handle.clone()),
@@ -137,63 +146,102 @@ impl StoreApi {
     }
 
     /// Passes `request` to the store. Waits for the switch if the request needs it.
-    pub(in crate::raft) fn execute(
-        &self,
+    pub(in crate::raft) fn execute<'a>(
+        &'a self,
         request: Request,
-        Call { session, timeout, stale }: Call,
+        call: Call<'a>,
     ) -> impl Future<Output = Result<Reply, Refusal>> {
         let mut scans = Vec::new();
         if let Request::Txn(txn) = &request {
             collect_scans(txn, &mut scans);
         }
-        let is_wide = is_wide(&request);
+        // The future of the usual request stays small.
+        if !scans.is_empty() || call.stale || is_wide(&request) {
+            return Either::Right(Either::Left(Box::pin(self.execute_with_care(request, scans, call))));
+        }
+        match request.into_ask(call.session.as_ref(), false) {
+            Ok(ask) => Either::Left(self.submit(ask, call.caller, call.timeout)),
+            Err(why) => Either::Right(Either::Right(Box::pin(std::future::ready(Ok(self.invalid(why)))))),
+        }
+    }
+
+    /// Executes a request that is stale, or that may take much time or memory.
+    async fn execute_with_care(&self, request: Request, scans: Vec<Span>, call: Call<'_>) -> Result<Reply, Refusal> {
+        let Call { caller, session, timeout, stale } = call;
+        if let Err(why) = request.validate(session.as_ref().filter(|_| !request.is_read())) {
+            return Ok(self.invalid(why));
+        }
+        if stale {
+            self.check_local_data(timeout).await?;
+        }
+        self.permit(caller, Need::Request(&request)).await?;
+        if !scans.is_empty() {
+            self.check_scans(scans).await?;
+        }
+        let _turn = if is_wide(&request) { Some(self.wait_for_turn(timeout).await?) } else { None };
+        if stale
+            && request.is_read()
+            && let Some(reply) = self.read_durable(request.clone(), caller.clone()).await?
+        {
+            return Ok(reply);
+        }
         match request.into_ask(session.as_ref(), stale) {
-            // The future of the usual request stays small.
-            Ok(ask) if scans.is_empty() && !stale && !is_wide => Either::Left(self.submit(ask, timeout)),
-            ask => Either::Right(Box::pin(async move {
-                let ask = match ask {
-                    Ok(ask) => ask,
-                    Err(why) => {
-                        return Ok(Reply::Rejected { version: self.watchers.published_version(), oldest: 0, why });
-                    }
-                };
-                if stale {
-                    self.check_local_data(timeout).await?;
-                }
-                if !scans.is_empty() {
-                    self.check_scans(scans).await?;
-                }
-                let _turn = if is_wide { Some(self.wait_for_turn(timeout).await?) } else { None };
-                if let Ask::ReadStale(Read::Request(request)) = &ask
-                    && let Some(reply) = self.read_durable(request.clone()).await?
-                {
-                    return Ok(reply);
-                }
-                self.submit(ask, timeout).await
-            })),
+            Ok(ask) => self.submit(ask, caller, timeout).await,
+            Err(why) => Ok(self.invalid(why)),
         }
     }
 
-    fn submit(&self, ask: Ask<KeyValue>, timeout: Duration) -> impl Future<Output = Result<Reply, Refusal>> {
-        match ask {
-            Ask::Write(write) => Either::Left(self.write(write, timeout)),
-            read => Either::Right(self.call(read, timeout).map(|reply| Ok(reply??))),
-        }
+    fn invalid(&self, why: Rejection) -> Reply {
+        Reply::Rejected { version: self.watchers.published_version(), oldest: 0, why }
     }
 
-    /// Waits for the switch if `write` needs it. Fails if its session is rejected.
-    pub(super) async fn write(&self, write: EncodedRequest, timeout: Duration) -> Result<Reply, Refusal> {
+    fn submit<'a>(
+        &'a self,
+        ask: Ask<KeyValue>,
+        caller: &'a Caller,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<Reply, Refusal>> {
+        let read = match ask {
+            Ask::Write(write) => return Either::Left(self.write(write, caller, timeout)),
+            Ask::Read(read) => Ask::Read(read.signed(caller)),
+            Ask::ReadStale(read) => Ask::ReadStale(read.signed(caller)),
+            other => other,
+        };
+        Either::Right(self.call(read, timeout).map(|reply| {
+            let reply = reply??;
+            reply.denial().map_or(Ok(reply), |denial| Err(denial.into()))
+        }))
+    }
+
+    /// Waits for the switch if `write` needs it. Fails if its session or its caller is rejected.
+    pub(super) async fn write(
+        &self,
+        write: EncodedRequest,
+        caller: &Caller,
+        timeout: Duration,
+    ) -> Result<Reply, Refusal> {
+        let mut has_caught_up = false;
         loop {
-            let is_overloaded = match self.call(Ask::Write(write.clone()), timeout).await? {
-                Ok(Reply::Rejected { why: Rejection::NotSwitched, .. }) => false,
-                Ok(Reply::Outcome(outcome)) if outcome.rejects_session() => return Err(session_refusal(&outcome)),
-                Err(RequestError::Overloaded) => true,
-                reply => return Ok(reply?),
+            let hindrance = match self.info.logins.sign(&write, caller) {
+                Err(denial) => Hindrance::Denied(denial),
+                Ok(signed) => match self.call(Ask::Write(signed), timeout).await? {
+                    Ok(Reply::Rejected { why: Rejection::NotSwitched, .. }) => Hindrance::NotSwitched,
+                    Ok(Reply::Rejected { why: Rejection::Denied(denial), .. }) => Hindrance::Denied(denial),
+                    Ok(Reply::Outcome(outcome)) if outcome.rejects_session() => return Err(session_refusal(&outcome)),
+                    Err(RequestError::Overloaded) => Hindrance::Overloaded,
+                    reply => return Ok(reply?),
+                },
             };
-            if is_overloaded {
-                return Err(Box::pin(self.explain_rejection(&write)).await);
+            match hindrance {
+                Hindrance::NotSwitched => Box::pin(switch::wait(self, 3, timeout)).await?,
+                Hindrance::Overloaded => return Err(Box::pin(self.explain_rejection(&write)).await),
+                Hindrance::Denied(denial) if has_caught_up => return Err(denial.into()),
+                // This node may have lacked a new permission, or the format in which a write has its caller.
+                Hindrance::Denied(denial) => {
+                    Box::pin(self.catch_up_after(caller, denial)).await?;
+                    has_caught_up = true;
+                }
             }
-            Box::pin(switch::wait(self, 3, timeout)).await?;
         }
     }
 
@@ -211,11 +259,12 @@ impl StoreApi {
     }
 
     /// Reads without waiting for the disk. Returns `None` if the result may depend on a change that is not durable yet.
-    async fn read_durable(&self, request: Request) -> Result<Option<Reply>, Refusal> {
+    async fn read_durable(&self, request: Request, caller: Caller) -> Result<Option<Reply>, Refusal> {
         let published = self.watchers.published_version();
         let read = self.machine.inspect(move |machine| {
             machine.state().has_data().then(|| {
                 let Request::Txn(txn) = &request else { return None };
+                machine.store().permit(&caller, Need::Request(&request)).ok()?;
                 read_published(machine.application(), txn, published)
             })
         });
@@ -225,22 +274,36 @@ impl StoreApi {
     }
 }
 
+/// The reason why a write had no effect.
+enum Hindrance {
+    NotSwitched,
+    Overloaded,
+    Denied(Denial),
+}
+
 /// How a request is passed to the store.
 #[derive(Clone, Debug)]
-pub(in crate::raft) struct Call {
+pub(in crate::raft) struct Call<'a> {
+    pub(in crate::raft) caller: &'a Caller,
     pub(in crate::raft) session: Option<SessionId>,
     pub(in crate::raft) timeout: Duration,
     /// Applies to reads.
     pub(in crate::raft) stale: bool,
 }
 
-impl Call {
-    pub(in crate::raft) const fn within(timeout: Duration) -> Self {
-        Self { session: None, timeout, stale: false }
+impl<'a> Call<'a> {
+    pub(in crate::raft) const fn within(caller: &'a Caller, timeout: Duration) -> Self {
+        Self { caller, session: None, timeout, stale: false }
     }
 
-    pub(super) fn of(parameters: &Parameters<'_>, headers: &HeaderMap) -> Result<Self, Refusal> {
-        Ok(Self { session: session_of(headers)?, stale: is_stale(parameters)?, ..Self::within(parameters.timeout()?) })
+    pub(super) fn of(
+        node: &StoreApi,
+        caller: &'a Caller,
+        parameters: &Parameters<'_>,
+        headers: &HeaderMap,
+    ) -> Result<Self, Refusal> {
+        let session = session_of(headers)?.map(|session| node.info.logins.scope(session, caller));
+        Ok(Self { session, stale: is_stale(parameters)?, ..Self::within(caller, parameters.timeout()?) })
     }
 }
 

@@ -1,4 +1,4 @@
-//! Switches the store to the newest data format. A new cluster begins in format 2, and the switch is an entry of its log, so that all
+//! Switches the store to data format 4. A new cluster begins in format 2, and the switch is an entry of its log, so that all
 //! members change at the same position. Every release that may be a peer can apply that entry.
 
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use crate::identity::data_dir::STORE_FORMAT;
 use crate::net::driver::Stopped;
 use crate::reply::Refusal;
 
-/// Proposes the switch whenever this node leads. Returns when the store has the newest format.
+/// Proposes the switch whenever this node leads. Returns when the store has format 4.
 pub(super) async fn run(node: Arc<RaftApi<KeyValue>>) -> Result<(), Stopped> {
     let is_due = |machine: &StoreNode| {
         let may_propose = machine.raft().role() == RoleName::Leader && machine.state().cluster().is_some();
-        if machine.state().format() == STORE_FORMAT { Some(false) } else { may_propose.then_some(true) }
+        if machine.state().format() >= STORE_FORMAT { Some(false) } else { may_propose.then_some(true) }
     };
     while node.machine.handle.until(is_due).await? {
         let switch = Request::SwitchTo4.encode(None).expect("a switch has no fields");

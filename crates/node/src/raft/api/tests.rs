@@ -94,12 +94,17 @@ impl TestNode {
             token: None,
             may_cut: true,
         });
-        let endpoint =
-            Arc::new(Endpoint { settings, members: members.clone(), quota: None, next_request: Arc::new(1.into()) });
+        let endpoint = Arc::new(Endpoint {
+            settings,
+            members: members.clone(),
+            quota: None,
+            next_request: Arc::new(1.into()),
+            logins: Arc::default(),
+        });
         let info = NodeInfo::new(&endpoint, DiskMetrics::default(), Default::default());
         drop(info.first_contact.hold());
         let api = RaftApi::new(handle.clone(), info, &subscribers, Arc::clone(&endpoint), halted.clone());
-        let api = Api::of_store(Arc::new(api), &subscribers);
+        let api = Api::of_store(Arc::new(api), &subscribers, None);
         let stop = CancellationToken::new();
         tokio::spawn(server::serve(listener, api.clone(), CancellationToken::new()));
         let driver_stop = stop.clone();

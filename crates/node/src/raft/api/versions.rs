@@ -5,7 +5,7 @@
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
 use netbelt_protocols::kv::EncodedRequest;
-use netbelt_protocols::replicated::Ask;
+use netbelt_protocols::kv::caller::Caller;
 use netbelt_wire::versions::MAX_SKIP;
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +20,7 @@ struct Skip {
     min: u64,
 }
 
-pub(super) async fn skip(node: &StoreApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn skip(node: &StoreApi, caller: &Caller, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let parameters = Parameters::parse(head.uri.query(), &["timeout"])?;
     let Skip { min } = from_json(&node.memory.body(body).await?.0)?;
@@ -29,7 +29,7 @@ pub(super) async fn skip(node: &StoreApi, request: Request<Incoming>) -> Result<
     }
     if node.latest_version(parameters.timeout()?).await? < min {
         switch::wait(node, 3, parameters.timeout()?).await?;
-        node.call(Ask::Write(EncodedRequest::skip_to(min)), parameters.timeout()?).await??;
+        node.write(EncodedRequest::skip_to(min), caller, parameters.timeout()?).await?;
     }
     Ok(json(StatusCode::OK, &Skip { min }))
 }

@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::header::HeaderName;
 use hyper::{Request, Version};
+use netbelt_protocols::kv::caller::Caller;
 use netbelt_wire::defaults::{MAX_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
 
 use super::answer::Answer;
@@ -17,7 +18,7 @@ use super::framing::{Encoding, MAX_MESSAGE_BYTES};
 use super::shared::Etcd;
 use super::streams::{self, Inbox, Receiver, SMALL_REQUEST, Sender};
 use super::wire::Message;
-use crate::http::access::gate::{ReadOnly, Stranger};
+use crate::http::access::gate::Stranger;
 use crate::http::connection::hangup::Vigil;
 use crate::http::connection::share::{Charge, Share};
 use crate::http::exchange::memory::Memory;
@@ -47,7 +48,6 @@ pub(super) struct Call {
     vigil: Option<Vigil>,
     deadline: Option<Duration>,
     requires_leader: bool,
-    is_read_only: bool,
     pub(super) stranger: Option<Stranger>,
     /// True for a lock or a campaign, which must stop waiting when its client leaves.
     waits: bool,
@@ -71,7 +71,6 @@ impl Call {
             vigil: head.extensions.remove(),
             deadline: header(&head.headers, &GRPC_TIMEOUT).and_then(|value| parse_timeout(value.as_bytes())),
             requires_leader: header(&head.headers, &has_leader).is_some_and(|value| value == "true"),
-            is_read_only: head.extensions.get::<ReadOnly>().is_some(),
             waits: !is_grpc && ["/lock/lock", "/election/campaign"].iter().any(|end| head.uri.path().ends_with(end)),
         }
     }
@@ -94,11 +93,6 @@ impl Call {
     /// Returns the mildest outage that ends the call, if it is a stream.
     pub(super) const fn fatal_outage(&self) -> outage::Kind {
         if self.requires_leader { outage::Kind::Starting } else { outage::Kind::Removed }
-    }
-
-    /// Returns true if the client has the read-only token.
-    pub(super) const fn is_read_only(&self) -> bool {
-        self.is_read_only
     }
 
     pub(super) fn share(&self) -> Arc<Share> {
@@ -134,7 +128,7 @@ impl Call {
 }
 
 impl Context {
-    pub(super) fn new(etcd: &Arc<Etcd>, call: &Call) -> Self {
+    pub(super) fn new(etcd: &Arc<Etcd>, call: &Call, caller: Caller) -> Self {
         Self {
             etcd: Arc::clone(etcd),
             timeout: call.timeout(),
@@ -142,7 +136,7 @@ impl Context {
             share: call.share(),
             stranger: call.stranger,
             fatal_outage: call.fatal_outage(),
-            is_read_only: call.is_read_only(),
+            caller,
             is_admitted: AtomicBool::new(false),
             has_written: AtomicBool::new(false),
         }

@@ -2,7 +2,7 @@
 
 use netbelt_client::documents::RaftMember;
 use netbelt_protocols::kv::StoreNode;
-use netbelt_protocols::kv::txn::Txn;
+use netbelt_protocols::kv::rights::Need;
 use netbelt_protocols::raft::{self, Change, Seat};
 use netbelt_protocols::replicated::Administration;
 use netbelt_wire::node_id::NodeId;
@@ -60,8 +60,8 @@ async fn settle(context: &Context, is_wanted: impl Fn(&raft::Configuration) -> b
 
 /// Returns the members on which a change can build.
 async fn prepare(context: &Context) -> Result<Vec<Known>, Status> {
-    context.require_writer()?;
-    context.transact(Txn::default(), false).await?;
+    context.catch_up().await?;
+    context.permit(Need::Administer).await?;
     settle(context, |_| true).await; // otherwise the leader rejects the change
     local_members(context).await
 }
@@ -73,7 +73,7 @@ async fn commit(context: &Context, name: NodeId, seat: Seat, addr: &MemberAddr) 
 
 pub(super) async fn list(context: &Context, request: MemberListRequest) -> Result<MemberListResponse, Status> {
     if request.linearizable {
-        context.transact(Txn::default(), false).await?;
+        context.catch_up().await?;
     }
     Ok(response(context, &local_members(context).await?))
 }
@@ -135,7 +135,7 @@ pub(super) async fn update(context: &Context, request: MemberUpdateRequest) -> R
 pub(super) async fn remove(context: &Context, request: MemberRemoveRequest) -> Result<MemberListResponse, Status> {
     let mut all = prepare(context).await?;
     let name = find(&mut all, request.id)?.name;
-    remove_member(&context.etcd.node, name, context.timeout).await?;
+    remove_member(&context.etcd.node, &context.caller, name, context.timeout).await?;
     all.retain(|known| known.name != name);
     Ok(response(context, &all))
 }

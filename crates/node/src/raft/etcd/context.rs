@@ -8,7 +8,9 @@ use std::task::{self, Poll};
 use std::time::Duration;
 
 use futures_util::future::{Either, FutureExt};
-use netbelt_protocols::kv::request::{OpResult, Rejection, Reply, Request};
+use netbelt_protocols::kv::caller::Caller;
+use netbelt_protocols::kv::request::{OpResult, Rejection, Reply, Request, UserError};
+use netbelt_protocols::kv::rights::Need;
 use netbelt_protocols::kv::txn::Txn;
 use netbelt_wire::defaults::REQUEST_TIMEOUT;
 use tokio::time::{Instant, sleep};
@@ -34,7 +36,7 @@ pub(super) struct Context {
     pub(super) share: Arc<Share>,
     pub(super) stranger: Option<Stranger>,
     pub(super) fatal_outage: Kind,
-    pub(super) is_read_only: bool,
+    pub(super) caller: Caller,
     pub(super) is_admitted: AtomicBool,
     pub(super) has_written: AtomicBool,
 }
@@ -98,12 +100,8 @@ impl Context {
         self.header(self.etcd.node.watchers.published_version())
     }
 
-    pub(super) fn require_writer(&self) -> Result<(), Status> {
-        if self.is_read_only {
-            Err(Status::new(Code::PermissionDenied, "etcdserver: permission denied"))
-        } else {
-            Ok(())
-        }
+    pub(super) async fn permit(&self, need: Need<'_>) -> Result<(), Status> {
+        Ok(self.etcd.node.permit(&self.caller, need).await?)
     }
 
     /// Waits for the end of an election, and returns the rest of the timeout. Fails during an outage.
@@ -135,26 +133,49 @@ impl Context {
 
     /// Never returns [`Reply::Rejected`].
     pub(super) fn execute(&self, request: Request, stale: bool) -> impl Future<Output = Result<Reply, Status>> {
+        self.execute_as(&self.caller, request, stale)
+    }
+
+    /// Waits until this node has applied all writes that were acknowledged before. Needs no login.
+    pub(super) async fn catch_up(&self) -> Result<(), Status> {
+        self.execute_as(&Caller::Root, Request::Txn(Txn::default()), false).await.map(drop)
+    }
+
+    fn execute_as<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: Request,
+        stale: bool,
+    ) -> impl Future<Output = Result<Reply, Status>> {
         let is_read = request.is_read();
         let stale = stale && is_read;
         let timeout = if is_read { self.timeout.min(READ_TIMEOUT) } else { self.timeout };
-        if (is_read || !self.is_read_only) && self.etcd.has_leader() && !self.etcd.node.outages.is_reported() {
-            return Either::Left(self.submit(request, StoreCall { stale, ..StoreCall::within(timeout) }, is_read));
+        if self.etcd.has_leader() && !self.etcd.node.outages.is_reported() {
+            return Either::Left(self.submit(
+                request,
+                StoreCall { stale, ..StoreCall::within(caller, timeout) },
+                is_read,
+            ));
         }
         Either::Right(Box::pin(async move {
             if !is_read {
-                self.require_writer()?;
+                self.permit(Need::Request(&request)).await?; // the read-only token need not wait for a leader
             }
             if let Some(removal) = self.etcd.node.outage(Kind::Removed).await {
                 return Err(removal.into());
             }
             let timeout = if stale { timeout } else { self.wait_for_leader_within(timeout).await? };
-            self.submit(request, StoreCall { stale, ..StoreCall::within(timeout) }, is_read).await
+            self.submit(request, StoreCall { stale, ..StoreCall::within(caller, timeout) }, is_read).await
         }))
     }
 
     /// An outage ends a linearizable read. A write may still take effect, so it waits for its outcome.
-    fn submit(&self, request: Request, call: StoreCall, is_read: bool) -> impl Future<Output = Result<Reply, Status>> {
+    fn submit<'a>(
+        &'a self,
+        request: Request,
+        call: StoreCall<'a>,
+        is_read: bool,
+    ) -> impl Future<Output = Result<Reply, Status>> {
         let node = &self.etcd.node;
         let may_give_up = is_read && !call.stale;
         Submitted { executing: node.execute(request, call), outage: node.outages.next(Kind::CutOff), may_give_up }.map(
@@ -201,6 +222,8 @@ impl From<Rejection> for Status {
             Rejection::KeySize | Rejection::NotEmpty | Rejection::NoRestore | Rejection::BadRestore => {
                 return Self::new(Code::InvalidArgument, why.to_string());
             }
+            Rejection::Denied(denial) => return denial.into(),
+            Rejection::Users(error) => return error.into(),
             Rejection::NotSwitched => return Self::new(Code::Unavailable, why.to_string()),
             Rejection::ValueSize | Rejection::RequestSize => {
                 (Code::InvalidArgument, "etcdserver: request is too large")
@@ -213,6 +236,31 @@ impl From<Rejection> for Status {
             Rejection::LeaseExists => (Code::FailedPrecondition, "etcdserver: lease already exists"),
             Rejection::Compacted => (Code::OutOfRange, "etcdserver: mvcc: required revision has been compacted"),
             Rejection::Future => (Code::OutOfRange, "etcdserver: mvcc: required revision is a future revision"),
+        };
+        Self::new(code, message)
+    }
+}
+
+impl From<UserError> for Status {
+    fn from(error: UserError) -> Self {
+        let (code, message) = match error {
+            UserError::NameSize => return Self::new(Code::InvalidArgument, error.to_string()),
+            UserError::TooMany => return Self::new(Code::ResourceExhausted, error.to_string()),
+            UserError::EmptyUser => (Code::InvalidArgument, "etcdserver: user name is empty"),
+            UserError::EmptyRole => (Code::InvalidArgument, "etcdserver: role name is empty"),
+            UserError::BadRange | UserError::RootNeeded => {
+                (Code::InvalidArgument, "etcdserver: invalid auth management")
+            }
+            UserError::UserExists => (Code::FailedPrecondition, "etcdserver: user name already exists"),
+            UserError::RoleExists => (Code::FailedPrecondition, "etcdserver: role name already exists"),
+            UserError::NoUser => (Code::FailedPrecondition, "etcdserver: user name not found"),
+            UserError::NoRole => (Code::FailedPrecondition, "etcdserver: role name not found"),
+            UserError::RoleNotGranted => (Code::FailedPrecondition, "etcdserver: role is not granted to the user"),
+            UserError::PermissionNotGranted => {
+                (Code::FailedPrecondition, "etcdserver: permission is not granted to the role")
+            }
+            UserError::NoRootUser => (Code::FailedPrecondition, "etcdserver: root user does not exist"),
+            UserError::NoRootRole => (Code::FailedPrecondition, "etcdserver: root user does not have root role"),
         };
         Self::new(code, message)
     }

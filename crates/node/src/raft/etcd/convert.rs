@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::record::Record;
+use netbelt_protocols::kv::roles::{self, Access};
 use netbelt_protocols::kv::txn::Span;
 
-use super::messages::KeyValue;
+use super::messages::{KeyValue, Permission, PermissionType};
 
 pub(crate) const fn revision(version: u64) -> i64 {
     version as i64 + 1
@@ -29,4 +30,24 @@ pub(crate) fn key_value(key: Bytes, record: &Record) -> KeyValue {
         value: record.current.value.clone(),
         lease: record.lease.map_or(0, LeaseId::get),
     }
+}
+
+/// Returns `None` for an unknown type.
+pub(crate) fn own_permission(Permission { perm_type, key, range_end }: Permission) -> Option<roles::Permission> {
+    let access = match perm_type {
+        PermissionType::Read => Access::Read,
+        PermissionType::Write => Access::Write,
+        PermissionType::ReadWrite => Access::ReadWrite,
+        PermissionType::Unknown => return None,
+    };
+    Some(roles::Permission { access, key, range_end })
+}
+
+pub(crate) fn permission(roles::Permission { access, key, range_end }: &roles::Permission) -> Permission {
+    let perm_type = match access {
+        Access::Read => PermissionType::Read,
+        Access::Write => PermissionType::Write,
+        Access::ReadWrite => PermissionType::ReadWrite,
+    };
+    Permission { perm_type, key: key.clone(), range_end: range_end.clone() }
 }

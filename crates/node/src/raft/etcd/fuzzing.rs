@@ -21,6 +21,7 @@ pub fn check_etcd_message(bytes: &[u8]) {
     // The parsers that a connection passes before its first message.
     crate::net::x509::fuzz(bytes);
     crate::http::connection::authority::fuzz(bytes);
+    crate::http::access::credentials::fuzz(bytes);
     let encoding = if kind % 2 == 0 { Encoding::Grpc } else { Encoding::Json };
     match kind / 2 % 8 {
         0 => framing::fuzz(bytes),

@@ -60,6 +60,7 @@ async fn serving_status(node: &StoreApi) -> ServingStatus {
     let is_serving = !node.shutdown.is_cancelled()
         && node.machine.inspect(move |machine| info.disk_stall(machine.raft()).is_none()).await.unwrap_or(false)
         && node.outage(Kind::Starting).await.is_none()
+        && node.info.logins.closure().is_none()
         && node.info.readiness.fault().is_none();
     if is_serving { ServingStatus::Serving } else { ServingStatus::NotServing }
 }

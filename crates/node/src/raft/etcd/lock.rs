@@ -8,6 +8,8 @@ use netbelt_protocols::kv::changes::Step;
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::request::Rejection;
+use netbelt_protocols::kv::rights::Need;
+use netbelt_protocols::kv::roles::Access;
 use netbelt_protocols::kv::txn::{Compare, Delete, Get, Lifetime, Op, Put, Relation, Span, Target, Txn};
 use netbelt_protocols::kv::{StoreNode, lock};
 use netbelt_protocols::replicated::Application;
@@ -125,14 +127,14 @@ fn first_to_read<'a>(name: &[u8], steps: impl Iterator<Item = Step<'a>>) -> Opti
 async fn holder(context: &Context, name: &[u8], at: Option<u64>) -> Result<(u64, Option<KeyValue>), Status> {
     // Waits until this node is current.
     context.transact(Op::Get(Get::new(Span::Key([name, b"/"].concat().into()))).into(), false).await?;
-    let (version, queue) = contenders(&context.etcd.node, name, at).await?;
+    let (version, queue) = contenders(&context.etcd.node, &context.caller, name, at).await?;
     let first = queue.ok_or(Rejection::Compacted)?.into_iter().next();
     Ok((version, first.map(|Item { key, record }| key_value(key, &record))))
 }
 
 /// Waits until `lease` holds the lock. A candidate has a `value`, which replaces the value of its earlier campaign.
 async fn contend(context: &Context, name: &Bytes, lease: i64, value: Option<Bytes>) -> Result<(Item, u64), Status> {
-    context.require_writer()?;
+    context.permit(Need::Keys(Access::ReadWrite, &lock::span(name))).await?;
     if name.len() > lock::MAX_NAME_BYTES {
         return Err(Rejection::KeySize.into());
     }
@@ -142,7 +144,8 @@ async fn contend(context: &Context, name: &Bytes, lease: i64, value: Option<Byte
         given => given,
     };
     let lease = LeaseId::new(lease).ok_or_else(results_lost)?;
-    let acquire = |wait| acquire(&context.etcd.node, name, lease, value.clone().unwrap_or_default(), wait);
+    let acquire =
+        |wait| acquire(&context.etcd.node, &context.caller, name, lease, value.clone().unwrap_or_default(), wait);
     let mut waiter = Waiter { context, name, lease: Some(lease) };
     let (item, held_at) = match acquire(Some(Duration::ZERO)).await? {
         Acquired::Held { item, version } => (item, Some(version)),
@@ -181,7 +184,8 @@ impl Drop for Waiter<'_> {
         if let Some(lease) = self.lease {
             let node = Arc::clone(&self.context.etcd.node);
             let name = self.name.clone();
-            tokio::spawn(async move { drop(stop_waiting(&node, &name, lease).await) }); // after a failure, the lease ends the key
+            let caller = self.context.caller.clone();
+            tokio::spawn(async move { drop(stop_waiting(&node, &caller, &name, lease).await) }); // after a failure, the lease ends the key
         }
     }
 }

@@ -4,8 +4,8 @@ use bytes::{Bytes, BytesMut};
 use netbelt_protocols::kv::StoreNode;
 use netbelt_protocols::kv::record::Record;
 use netbelt_protocols::kv::request::Request;
+use netbelt_protocols::kv::rights::Need;
 use netbelt_protocols::kv::txn::{Get, Span};
-use netbelt_protocols::replicated::Administration;
 use netbelt_wire::backup::etcd_padding;
 use netbelt_wire::defaults::REQUEST_TIMEOUT;
 use ring::digest::{self, SHA256};
@@ -24,7 +24,7 @@ use super::wire::Message;
 use crate::http::grpc::status::{Code, Status};
 use crate::http::monitoring::monitor::Monitored;
 use crate::raft::api::outage::Kind;
-use crate::raft::api::{administer, backup};
+use crate::raft::api::{backup, transfer};
 
 /// The release of etcd whose behaviour we match. kube-apiserver chooses its features by it, and kubeadm 1.34 demands this one.
 pub const ETCD_VERSION: &str = "3.5.24";
@@ -64,6 +64,9 @@ pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse
 pub(super) async fn alarm(context: &Context, request: AlarmRequest) -> Result<AlarmResponse, Status> {
     let node = &context.etcd.node;
     let member = request.member_id;
+    if request.action != AlarmAction::Get {
+        context.permit(Need::Administer).await?;
+    }
     let version = node.latest_version(context.wait_for_leader().await?).await?;
     let read = move |machine: &StoreNode| {
         let is_member = member_with(machine.raft().configuration(), member).is_some();
@@ -126,7 +129,6 @@ impl Visitor for Checksum {
 }
 
 pub(super) async fn move_leader(context: &Context, request: MoveLeaderRequest) -> Result<Done, Status> {
-    context.require_writer()?;
     let node = &context.etcd.node;
     let find = move |machine: &StoreNode| {
         let members = machine.raft().configuration();
@@ -137,7 +139,7 @@ pub(super) async fn move_leader(context: &Context, request: MoveLeaderRequest) -
         None => Err(Status::new(Code::FailedPrecondition, "etcdserver: bad leader transferee")),
         Some((_, true)) => Ok(Done::default()),
         Some((target, false)) => {
-            administer(node, Administration::Transfer(Some(target)), context.wait_for_leader().await?).await?;
+            transfer(node, &context.caller, Some(target), context.wait_for_leader().await?).await?;
             Ok(Done { header: context.local_header() })
         }
     }
@@ -159,7 +161,8 @@ pub(super) async fn snapshot(
         tracing::warn!("sending a backup without a leader, so it may lack acknowledged writes");
     }
     let format = if node.info.settings.is_etcd { backup::Format::Etcd } else { backup::Format::Own };
-    let backup::Opened { header, mut parts, .. } = backup::open(node, is_stale, REQUEST_TIMEOUT, format).await?;
+    let backup::Opened { header, mut parts, .. } =
+        backup::open(node, &context.caller, is_stale, REQUEST_TIMEOUT, format).await?;
     let mut digest = digest::Context::new(&SHA256);
     let mut size = 0;
     let response =

@@ -13,6 +13,7 @@ enumerations! {
     FilterType { NoPut = "NOPUT", NoDelete = "NODELETE" }
     AlarmAction { Get = "GET", Activate = "ACTIVATE", Deactivate = "DEACTIVATE" }
     AlarmType { None = "NONE", NoSpace = "NOSPACE", Corrupt = "CORRUPT" }
+    PermissionType { Read = "READ", Write = "WRITE", ReadWrite = "READWRITE" }
     ServingStatus { None = "UNKNOWN", Serving = "SERVING", NotServing = "NOT_SERVING", NoSuchService = "SERVICE_UNKNOWN" }
 }
 
@@ -98,7 +99,19 @@ messages! {
     HashKvRequest { 1 revision: i64 }
     MoveLeaderRequest { 1 target_id: u64 = "targetID" }
     AuthenticateRequest { 1 name: String, 2 password: String }
-    // The request of LeaseLeases, Status, Hash, Defragment and Snapshot.
+    UserAddRequest { 1 name: String, 2 password: String, 3 options: Option<UserAddOptions> }
+    UserAddOptions { 1 no_password: bool }
+    ChangePasswordRequest { 1 name: String, 2 password: String }
+    GrantRoleRequest { 1 user: String, 2 role: String }
+    RevokeRoleRequest { 1 name: String, 2 role: String }
+    // The request of UserGet, UserDelete and RoleAdd.
+    NameRequest { 1 name: String }
+    // The request of RoleGet and RoleDelete.
+    RoleRequest { 1 role: String }
+    GrantPermissionRequest { 1 name: String, 2 perm: Option<Permission> }
+    RevokePermissionRequest { 1 role: String, 2 key: Bytes, 3 range_end: Bytes }
+    Permission { 1 perm_type: PermissionType = "permType", 2 key: Bytes, 3 range_end: Bytes }
+    // The request of the methods without fields.
     Empty {}
 }
 
@@ -110,7 +123,10 @@ messages! {
     KeyValue { 1 key: Bytes, 2 create_revision: i64, 3 mod_revision: i64, 4 version: i64, 5 value: Bytes, 6 lease: i64 }
     // A lease in etcd's database. The times are seconds, and `remaining` is 0 without a checkpoint.
     StoredLease { 1 id: i64, 2 ttl: i64, 3 remaining: i64 }
-    // The response of Compact, LeaseRevoke, Unlock, Proclaim, Resign, Defragment and MoveLeader.
+    // A user and a role in etcd's database.
+    StoredUser { 1 name: Bytes, 2 password: Bytes, 3 roles: Vec<String>, 4 options: Option<UserAddOptions> }
+    StoredRole { 1 name: Bytes, 2 permissions: Vec<Permission> }
+    // The response of the methods without results.
     Done { 1 header: Option<ResponseHeader> }
 
     RangeResponse { 1 header: Option<ResponseHeader>, 2 kvs: Vec<KeyValue>, 3 more: bool, 4 count: i64 }
@@ -181,7 +197,9 @@ messages! {
     HashKvResponse { 1 header: Option<ResponseHeader>, 2 hash: u32, 3 compact_revision: i64, 4 hash_revision: i64 }
     SnapshotResponse { 1 header: Option<ResponseHeader>, 2 remaining_bytes: u64, 3 blob: Bytes }
     AuthStatusResponse { 1 header: Option<ResponseHeader>, 2 enabled: bool, 3 revision: u64 = "authRevision" }
-    // The response of UserList and RoleList.
-    NamesResponse { 2 names: Vec<Bytes> }
+    UserListResponse { 1 header: Option<ResponseHeader>, 2 users: Vec<String> }
+    // The response of UserGet and RoleList.
+    RolesResponse { 1 header: Option<ResponseHeader>, 2 roles: Vec<String> }
+    RoleGetResponse { 1 header: Option<ResponseHeader>, 2 perm: Vec<Permission> }
     AuthenticateResponse { 1 header: Option<ResponseHeader>, 2 token: String }
 }

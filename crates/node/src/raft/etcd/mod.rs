@@ -13,7 +13,7 @@ mod auth;
 mod call;
 mod cluster;
 mod context;
-mod convert;
+pub(crate) mod convert;
 mod counts;
 pub(crate) mod framing;
 pub mod fuzzing;
@@ -37,5 +37,7 @@ pub(crate) mod wire;
 
 pub(super) use health::probe;
 pub(super) use metrics::scrape;
+#[cfg(test)]
+pub(super) use routes::gateway_paths;
 pub(super) use routes::{answer, handles, version};
 pub(super) use shared::Etcd;

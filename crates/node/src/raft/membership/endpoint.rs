@@ -9,11 +9,12 @@ use netbelt_wire::node_id::NodeId;
 
 use super::members::Members;
 use super::settings::Settings;
+use crate::http::access::logins::Logins;
 use crate::identity::boot_history::Boot;
 use crate::identity::known_peers::Hello;
 use crate::limits::quota::Quota;
 use crate::net::advertise::ServerAddress;
-use crate::peering::hello::hello_in;
+use crate::peering::hello::{USERS, hello_in};
 use crate::peering::upgrade;
 
 /// Marks a call that only asks for the receiver's identity.
@@ -28,6 +29,7 @@ pub(crate) struct Endpoint {
     pub(crate) quota: Option<Arc<Quota>>,
     /// The id of this node's next request, which a peer's handshake can raise.
     pub(crate) next_request: Arc<AtomicU64>,
+    pub(crate) logins: Arc<Logins>,
 }
 
 impl Endpoint {
@@ -39,6 +41,10 @@ impl Endpoint {
         self.members.beginning().introduce(headers);
         if let Some(quota) = &self.quota {
             quota.introduce(headers);
+        }
+        let users = self.logins.users();
+        if users.is_enabled {
+            headers.insert(USERS, HeaderValue::from(users.epoch()));
         }
         self.members.client_addrs(self.settings.id).introduce(headers);
     }

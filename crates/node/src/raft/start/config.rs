@@ -11,6 +11,7 @@ use netbelt_wire::node_id::NodeId;
 use crate::identity::random_id::RandomId;
 use crate::limits::budget::Budget;
 use crate::net::advertise::ServerAddress;
+use crate::raft::api::RootPassword;
 
 /// How long a leader collects new writes into one batch while earlier writes are in flight. A batch needs only one disk write and one
 /// response per follower. This delay is longer than a commit takes in a fast local cluster. With distant followers, it is negligible.
@@ -41,6 +42,10 @@ pub struct Config {
     pub max_history: Option<u64>,
     /// etcd's `--initial-cluster-token`. A node with another one joins only if it was added.
     pub token: Option<String>,
+    /// Enables users with this password of root, unless they are enabled.
+    pub root_password: Option<RootPassword>,
+    /// True if the common name in a client's certificate is its user.
+    pub trusts_common_names: bool,
 }
 
 #[derive(Clone, Copy, Debug)]

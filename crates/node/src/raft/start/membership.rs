@@ -20,13 +20,13 @@ use tokio::time::Instant;
 
 use super::config::Notice;
 use super::recovery::voters;
-use crate::identity::data_dir::{self, STORE_FORMAT};
+use crate::identity::data_dir::{self, USERS_FORMAT};
 use crate::identity::random_id::RandomId;
 use crate::net::driver::{Handle, Stopped};
 use crate::net::link::Outbox;
 use crate::net::setting_names::SettingNames;
 use crate::net::x509;
-use crate::peering::hello::APPLIES;
+use crate::peering::upgrade::APPLIES;
 use crate::raft::api;
 use crate::raft::membership::{Endpoint, Members, keep_up};
 use crate::raft::store::figures::Served;
@@ -107,7 +107,7 @@ pub(super) async fn learn_cluster(node: Handle<Replicated<impl Application>>, me
 /// Marks the data directory after each switch of the store.
 pub(super) async fn record_switch(node: Handle<Replicated<impl Served>>, dir: PathBuf) {
     let mut marked = data_dir::FORMAT;
-    while marked < STORE_FORMAT {
+    while marked < USERS_FORMAT {
         let newer = node.until(move |machine| machine.application().figures().format.filter(|format| *format > marked));
         let Ok(format) = newer.await else { return };
         if let Err(error) = data_dir::raise_format(&dir, format) {
@@ -244,7 +244,7 @@ impl Joiner {
         if let Some(service) = settings.service {
             body["service"] = service.into();
         }
-        let mut headers = vec![(APPLIES, STORE_FORMAT.to_string())];
+        let mut headers = vec![(APPLIES, USERS_FORMAT.to_string())];
         headers.extend(settings.token.clone().map(|token| (api::TOKEN, token)));
         // Wait slightly longer than the remote node's own timeout, so that its error response can arrive.
         let body = Bytes::from(body.to_string());

@@ -13,6 +13,7 @@ use tokio_util::sync::DropGuard;
 use super::config::{Config, Notice, Notify};
 use super::{contradiction, limits, membership, recovery, request_ids};
 use crate::disk::{self, Log};
+use crate::http::access::logins::Logins;
 use crate::http::access::port::Purpose;
 use crate::http::connection::server::AsyncHandler;
 use crate::http::exchange::machine::Halted;
@@ -44,9 +45,9 @@ pub(crate) const RECORDS: RecordKind<Record> = RecordKind {
 #[inline(never)]
 pub fn start_store(site: Site, config: Config, notify: Notify) -> impl Future<Output = Result<Node, Error>> {
     let document = site.openapi;
-    let started =
-        start(site, config, None, notify, |node, listeners| Api::of_store(node, listeners).with_openapi(document))
-            .map(|(node, _, listens_until)| (node, listens_until));
+    let root_password = config.root_password.clone();
+    let routes = |node, listeners: &_| Api::of_store(node, listeners, root_password).with_openapi(document);
+    let started = start(site, config, None, notify, routes).map(|(node, _, listens_until)| (node, listens_until));
     async {
         let (node, listens_until) = started?;
         if let Some(end) = listens_until {
@@ -172,7 +173,9 @@ fn open<A: Served>(
     let claims = is_lone_founder.then(|| Claims::new(listens_until.is_some()));
     let members = Arc::new(Members::new(site.id, configuration, addrs, Arc::new(known), beginning, claims)?);
     members.record_client_addrs(site.id, ClientAddrs::new(config.client_addr.clone(), &config.client_urls.join(",")));
-    let endpoint = Arc::new(Endpoint { settings: Arc::new(settings), members, quota, next_request });
+    let logins = Logins::new(machine.application().users(), config.root_password.is_some(), config.trusts_common_names);
+    let endpoint =
+        Arc::new(Endpoint { settings: Arc::new(settings), members, quota, next_request, logins: logins.into() });
     let info = NodeInfo::new(&endpoint, disk, reserve);
     Ok(Opened { machine, writer, endpoint, info })
 }

@@ -70,10 +70,14 @@ pub(super) fn is_cut(raft: &Raft) -> bool {
 pub(super) fn with_members(raft: &Raft, members: Configuration) -> [Record; 3] {
     let commands = raft.log().between(MEMBERS.index, LAST).into_iter().filter_map(|entry| {
         let Payload::Command(command) = entry.payload else { return None };
-        let Ok(kv::entry::Entry::Skip(version)) = kv::entry::Entry::decode(command.clone()) else {
-            return Some(command);
-        };
-        Some(EncodedRequest::skip_to(skip_target(version, unix_time())).into_bytes())
+        let later = |version| EncodedRequest::skip_to(skip_target(version, unix_time()));
+        Some(match kv::entry::Entry::decode(command.clone()) {
+            Ok(kv::entry::Entry::Skip(version)) => later(version).into_bytes(),
+            Ok(kv::entry::Entry::Signed(root, write)) if let kv::entry::Entry::Skip(version) = *write => {
+                later(version).signed(&root).into_bytes()
+            }
+            _ => command,
+        })
     });
     proposal(raft.config().id, members, commands)
 }

@@ -1,8 +1,10 @@
 //! What a node's status shows of its state.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use netbelt_protocols::kv::KeyValue;
+use netbelt_protocols::kv::users::Users;
 use netbelt_protocols::memory::DataSize;
 use netbelt_protocols::replicated::Application;
 use netbelt_protocols::replicated::json::InJson;
@@ -18,6 +20,10 @@ const MAX_DEBUG_BYTES: usize = 1 << 20;
 pub(crate) trait Served: Application {
     fn figures(&self) -> Figures {
         Figures::default()
+    }
+
+    fn users(&self) -> Arc<Users> {
+        Arc::default()
     }
 
     /// Returns the first keys with their values, and whether further keys follow.
@@ -42,6 +48,10 @@ pub(crate) struct Figures {
 impl<S: JsonMachine> Served for InJson<S> {}
 
 impl Served for KeyValue {
+    fn users(&self) -> Arc<Users> {
+        Arc::clone(self.state().store().users())
+    }
+
     fn figures(&self) -> Figures {
         let store = self.state().store();
         let sessions = self.state().sessions();

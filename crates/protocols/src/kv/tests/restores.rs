@@ -140,7 +140,7 @@ fn requests(source: &mut State, scope: Scope, skip_to: Option<u64>) -> Vec<Reque
 fn seeded(source: &mut State) -> State {
     let mut all = read(backup(source));
     let memory = source.store.memory();
-    let seed = Seed::new(memory, rank(&mut all), u64::from(memory > 0));
+    let seed = Seed::new(memory, rank(&mut all), u64::from(memory > 0), &Default::default());
     let mut state = restore([seed.first_chunk()].into_iter().chain(seed.chunk(0, &all)).collect::<Vec<_>>()).unwrap();
     for (entry, has_data) in seed.entries(SKIP, 9).into_iter().zip([false, true, true]) {
         state.apply_entry(Entry::decode(entry.into_bytes()).unwrap(), false);

@@ -1,13 +1,14 @@
-//! Fills etcd's buckets with the keys and leases of a store, as if it were compacted at its latest revision.
+//! Fills etcd's buckets with the keys, leases and users of a store, as if it were compacted at its latest revision.
 
 use std::io;
 
-use bytes::BytesMut;
 use netbelt_protocols::kv::leases::{LeaseId, SavedLease};
 use netbelt_protocols::kv::record::{Item, Record};
+use netbelt_protocols::kv::users::Users;
 
 use super::builder::{Bucket, Buckets, Pairs};
-use super::schema::{self, Revision};
+use super::schema::{self, Revision, encode};
+use super::users;
 use crate::raft::etcd::messages::{KeyValue, StoredLease};
 use crate::raft::etcd::wire::Message;
 
@@ -56,7 +57,7 @@ impl<P: Put> Bucket for Changes<P> {
 }
 
 /// `puts` must be in the order of their versions.
-pub(super) fn buckets(version: u64, leases: &[SavedLease], puts: Vec<impl Put>) -> Buckets {
+pub(super) fn buckets(version: u64, leases: &[SavedLease], users: &Users, puts: Vec<impl Put>) -> Buckets {
     let mut buckets: Buckets = schema::BUCKETS.map(|name| (name, Box::new(Pairs::new()) as _)).into();
     let latest = (version > 0).then(|| Revision { main: version + 1, sub: 0, is_deletion: false });
     // etcd's `snapshot status` and `--bump-revision` ignore the marks of a compaction, and take the revision from the last change.
@@ -74,6 +75,7 @@ pub(super) fn buckets(version: u64, leases: &[SavedLease], puts: Vec<impl Put>) 
         (id.get().to_be_bytes().to_vec(), encode(&lease).into())
     };
     buckets.insert(schema::LEASE, sorted(leases.iter().map(lease)));
+    buckets.extend(users::buckets(users).map(|(name, pairs)| (name, Box::new(pairs) as _)));
     buckets
 }
 
@@ -92,10 +94,4 @@ pub(super) fn key_value(Item { key, record: Record { current, created, writes, l
         value: current.value,
         lease: lease.map_or(0, LeaseId::get),
     }
-}
-
-pub(super) fn encode(message: &impl Message) -> BytesMut {
-    let mut bytes = BytesMut::with_capacity(message.encoded_len());
-    message.encode(&mut bytes);
-    bytes
 }

@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use netbelt_protocols::kv::leases::SavedLease;
 use netbelt_protocols::kv::record::Item;
+use netbelt_protocols::kv::users::Users;
 use ring::digest::{Context, SHA256};
 
 use super::builder::Layout;
-use super::content::{Put, buckets, encode, key_value};
-use super::schema::HASH_BYTES;
+use super::content::{Put, buckets, key_value};
+use super::schema::{HASH_BYTES, encode};
 use crate::raft::admin::backup::{Backup, Contents, RestoreError};
 use crate::raft::admin::progress::Progress;
 
@@ -59,13 +60,14 @@ pub fn export(
         progress("reading", done, contents.keys());
         item
     });
-    let layout = lay_out(contents.header.version, &contents.leases, items, spool)?;
+    let layout = lay_out(contents.header.version, &contents.leases, &contents.users, items, spool)?;
     write(&layout, out, progress)
 }
 
 pub(super) fn lay_out(
     version: u64,
     leases: &[SavedLease],
+    users: &Users,
     items: impl Iterator<Item = Result<Item, RestoreError>>,
     spool: File,
 ) -> Result<Layout, ExportError> {
@@ -83,7 +85,7 @@ pub(super) fn lay_out(
     }
     writer.flush().map_err(ExportError::Spool)?;
     puts.sort_unstable_by_key(|put| (put.version, put.offset));
-    Ok(Layout::of(buckets(version, leases, puts)))
+    Ok(Layout::of(buckets(version, leases, users, puts)))
 }
 
 pub(super) fn write(layout: &Layout, out: &mut dyn Write, progress: Progress<'_>) -> Result<u64, ExportError> {

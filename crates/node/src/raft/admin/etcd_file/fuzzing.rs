@@ -5,6 +5,7 @@ use std::io::Write;
 use bytes::Bytes;
 use netbelt_protocols::kv::exact_seed::ExactSeed;
 use netbelt_protocols::kv::record::Item;
+use netbelt_protocols::kv::request::MAX_USERS_BYTES;
 use netbelt_protocols::kv::{Restorer, State};
 
 use super::export::{lay_out, write};
@@ -34,10 +35,12 @@ pub fn check_etcd_snapshot(bytes: &[u8]) {
     assert!(load(std::iter::from_fn(|| state.next_chunk(view)).collect()) == state);
 
     let spool = tempfile::tempfile().expect("TMPDIR is writable");
-    let layout = lay_out(seed.version, &seed.leases, items.iter().cloned().map(Ok), spool).expect("TMPDIR has room");
+    let layout = lay_out(seed.version, &seed.leases, &seed.users, items.iter().cloned().map(Ok), spool)
+        .expect("TMPDIR has room");
     let mut exported = Vec::new();
     write(&layout, &mut exported, &mut |_, _, _| {}).expect("the spool is readable");
     let (again, same_items) = read(&exported, false).expect("an export is valid");
+    assert_eq!(again.users, seed.users);
     assert_eq!((again.version, again.leases.len(), same_items), (seed.version, seed.leases.len(), items));
 }
 
@@ -45,6 +48,9 @@ fn read(bytes: &[u8], skip_hash: bool) -> Option<(ExactSeed, Vec<Item>)> {
     let mut file = tempfile::tempfile().expect("TMPDIR is writable");
     file.write_all(bytes).expect("TMPDIR has room");
     let Snapshot { seed, keys, .. } = Snapshot::read("input", file, skip_hash, &mut |_, _, _| {}).ok()?;
+    if seed.users.bytes() > MAX_USERS_BYTES {
+        return None;
+    }
     Some((seed, keys.items().collect::<Result<_, _>>().expect("the file has not changed")))
 }
 

@@ -1,7 +1,7 @@
 //! Reads and writes etcd's snapshot file: a bbolt database, followed by its SHA-256.
 //!
 //! `page` has the format of bbolt, which `database` reads and `builder` writes. `schema` has what etcd stores in it, and
-//! `content` fills that for an `export`, and for a node's `own` backup.
+//! `content` fills that for an `export`, and for a node's `own` backup. `users` converts the users and roles.
 
 mod builder;
 mod content;
@@ -13,6 +13,7 @@ mod own;
 mod page;
 mod schema;
 mod snapshot;
+mod users;
 
 pub use error::{Excess, SnapshotError};
 pub use export::{ExportError, export};

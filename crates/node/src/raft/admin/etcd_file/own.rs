@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 use netbelt_protocols::kv::leases::{LeaseId, MAX_TTL, SavedLease};
 use netbelt_protocols::kv::record::Item;
+use netbelt_protocols::kv::users::Users;
 use netbelt_wire::backup::Header;
 
 use super::builder::Layout;
@@ -48,7 +49,13 @@ impl Own {
 }
 
 /// Plans the file of a backup. `items` may have any order.
-pub(crate) fn lay_out(header: Header, may_be_stale: bool, leases: &[SavedLease], mut items: Vec<Item>) -> Layout {
+pub(crate) fn lay_out(
+    header: Header,
+    may_be_stale: bool,
+    leases: &[SavedLease],
+    users: &Users,
+    mut items: Vec<Item>,
+) -> Layout {
     items.sort_unstable_by(|one, other| {
         one.record.current.version.cmp(&other.record.current.version).then_with(|| one.key.cmp(&other.key))
     });
@@ -57,7 +64,7 @@ pub(crate) fn lay_out(header: Header, may_be_stale: bool, leases: &[SavedLease],
         (id.get().to_be_bytes().to_vec(), [&ttl[..], &remaining, &[u8::from(*ends_with_keys)]].concat())
     };
     let backup = [u8::from(may_be_stale)].into_iter().chain(header.cluster.into_iter().flat_map(u64::to_be_bytes));
-    let mut buckets = buckets(header.version, leases, items);
+    let mut buckets = buckets(header.version, leases, users, items);
     buckets.insert(BUCKET, sorted(leases.iter().map(lease).chain([(BACKUP.to_vec(), backup.collect())])));
     Layout::of(buckets)
 }

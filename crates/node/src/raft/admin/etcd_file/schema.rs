@@ -6,8 +6,12 @@
 //! | `lease` | the id, big-endian | a `StoredLease` |
 //! | `meta` | [`COMPACTIONS`] | a [`Revision`] |
 //! | `auth` | [`AUTH_ENABLED`] | 1 or 0 |
+//! | `auth` | [`AUTH_REVISION`] | a number, big-endian |
+//! | `authUsers`, `authRoles` | the name | a `StoredUser`, a `StoredRole` |
 
-use bytes::{Buf, BufMut};
+use bytes::{Buf, BufMut, BytesMut};
+
+use crate::raft::etcd::wire::Message;
 
 pub(super) const KEY: &[u8] = b"key";
 pub(super) const LEASE: &[u8] = b"lease";
@@ -23,6 +27,7 @@ pub(super) const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCo
 /// etcd 3.6.0 to 3.6.4 require this key in the bucket `meta` (etcd-io/etcd#20495). A restore replaces the members.
 pub(super) const VOTERS: &[u8] = b"confState";
 pub(super) const AUTH_ENABLED: &[u8] = b"authEnabled";
+pub(super) const AUTH_REVISION: &[u8] = b"authRevision";
 
 /// The length of the SHA-256 after the database. etcd recognises it by the rest that the file's length leaves of [`SECTOR_BYTES`].
 pub(super) const HASH_BYTES: u64 = 32;
@@ -53,4 +58,10 @@ impl Revision {
         out.extend(self.is_deletion.then_some(b't'));
         out
     }
+}
+
+pub(super) fn encode(message: &impl Message) -> BytesMut {
+    let mut bytes = BytesMut::with_capacity(message.encoded_len());
+    message.encode(&mut bytes);
+    bytes
 }

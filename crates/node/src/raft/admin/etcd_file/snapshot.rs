@@ -14,6 +14,7 @@ use netbelt_protocols::kv::exact_seed::ExactSeed;
 use netbelt_protocols::kv::leases::{LeaseId, MAX_TTL, SavedLease};
 use netbelt_protocols::kv::record::{Item, KEY_MEMORY, Record};
 use netbelt_protocols::kv::staging::{memory_of_key, memory_of_leases};
+use netbelt_protocols::kv::users::Users;
 use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 use netbelt_wire::versions::MAX_SKIP;
 use ring::digest::{Context, SHA256};
@@ -23,6 +24,7 @@ use super::error::Excess;
 use super::error::SnapshotError::{self, Changed, Damaged};
 use super::own::{self, Own, is_own};
 use super::schema::{self, HASH_BYTES, Revision, SECTOR_BYTES};
+use super::users;
 use crate::raft::admin::progress::Progress;
 use crate::raft::etcd::messages::{KeyValue, StoredLease};
 use crate::raft::etcd::wire::Message;
@@ -41,8 +43,6 @@ pub struct Snapshot {
     pub memory: u64,
     /// The hash that etcd's `snapshot status` prints.
     pub hash: u32,
-    pub has_authentication: bool,
-    pub has_users: bool,
     /// Set if the file is a backup of netbelt.
     pub own: Option<Own>,
 }
@@ -74,8 +74,7 @@ struct Scan {
     latest: Vec<Bytes>,
     latest_bytes: usize,
     hash: u32,
-    has_authentication: bool,
-    has_users: bool,
+    users: Users,
     has_alarms: bool,
     own: Option<Own>,
 }
@@ -93,12 +92,14 @@ impl Snapshot {
         }
         let mut scan = Scan::of(&mut database, &mut |done| progress("reading", done, metadata.len()))?;
         scan.check_limits()?;
+        if scan.users.is_enabled && scan.users.is_empty() {
+            return Err(Damaged("the list of users")); // a restore would open the store
+        }
         scan.detach_keys_of_missing_leases(name);
         if scan.has_alarms {
             tracing::warn!("{name} has an alarm of etcd, which is not restored");
         }
-        let Scan { places, leases, revision, latest, latest_bytes, hash, has_authentication, has_users, own, .. } =
-            scan;
+        let Scan { places, leases, revision, latest, latest_bytes, hash, users, own, .. } = scan;
         let of_keys =
             places.iter().map(|(key, place)| memory_of_key(key.len(), place.value_len as usize, place.lease.is_some()));
         let memory = of_keys.sum::<u64>() + memory_of_leases(leases.len());
@@ -107,9 +108,10 @@ impl Snapshot {
             version: revision.saturating_sub(1),
             keys: keys.places.len() as u64,
             leases: leases.into_values().collect(),
+            users: users.for_backup(),
             latest_changes: (latest_bytes <= MAX_LATEST_BYTES).then(|| keys.changes(latest)).transpose()?,
         };
-        Ok(Self { seed, keys, memory, hash, has_authentication, has_users, own })
+        Ok(Self { seed, keys, memory, hash, own })
     }
 }
 
@@ -166,8 +168,9 @@ impl Scan {
             (own::BUCKET, key) if let Some(own) = &mut self.own => {
                 own.add(key, pair.value).ok_or(Damaged("the bucket netbelt"))?;
             }
-            (schema::AUTH, schema::AUTH_ENABLED) => self.has_authentication = *pair.value != [0],
-            (schema::USERS | schema::ROLES, _) => self.has_users = true,
+            (schema::AUTH | schema::USERS | schema::ROLES, key) => {
+                users::add(&mut self.users, bucket, key, pair.value).ok_or(Damaged("a user or a role"))?;
+            }
             (schema::ALARM, _) => self.has_alarms = true,
             _ => {}
         }

@@ -74,7 +74,12 @@ pub async fn run(
     }
     let presents_certificate = |certified: &dyn Certified| certified.config().client_auth_cert_resolver.has_certs();
     let is_protected = client.keyring.as_ref().is_some_and(|keys| keys.certified().is_none_or(presents_certificate));
-    warn_of_lost_protection(source.has_users().await?, has_certificate, is_protected);
+    let has_users = source.has_users().await?;
+    if !client.users().await.is_ok_and(|users| users.enabled) {
+        warn_of_lost_protection(has_users, has_certificate, is_protected);
+    } else if has_users {
+        tracing::warn!("etcd's users and roles are not imported, and those of this cluster stay");
+    }
     let Checked { census, lease_ids, spooled } = check(&source, start.revision).await?;
     let own_leases = target.leases().await?;
     // An upload into an empty cluster would not replace such a lease, and would omit its locks.
@@ -120,13 +125,12 @@ pub async fn run(
 }
 
 fn warn_of_lost_protection(has_users: bool, has_certificate: bool, has_key: bool) {
-    const USERS: &str = "etcd has users and roles, which are not imported";
-    const OPEN: &str =
-        "every client that reaches this cluster can read and write all keys. Start its nodes with --key-file";
+    const USERS: &str = "etcd has users and roles, which only a restore of its snapshot takes";
+    const OPEN: &str = "every client that reaches this cluster can read and write all keys. Start its nodes with --key-file, or enable users";
     match (has_users, has_key) {
         (true, true) => tracing::warn!(
             "{USERS}: their passwords stop working, and every client with the token or a trusted certificate can read and write all \
-             keys. Give readers the token of keygen --read-only"
+             keys. Add users with raft-ctl user"
         ),
         (true, false) => tracing::warn!("{USERS}: {OPEN}"),
         (false, false) if has_certificate => tracing::warn!("etcd's clients have certificates, but {OPEN}"),

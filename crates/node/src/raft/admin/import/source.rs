@@ -19,7 +19,7 @@ use crate::bulk::part_size::PartSize;
 use crate::net::x509;
 use crate::raft::etcd::messages::{
     AuthenticateRequest, AuthenticateResponse, Empty, Event, KeyValue, LeaseLeasesResponse, LeaseTimeToLiveRequest,
-    LeaseTimeToLiveResponse, NamesResponse, RangeRequest, RangeResponse, ResponseHeader, WatchCreateRequest,
+    LeaseTimeToLiveResponse, RangeRequest, RangeResponse, ResponseHeader, UserListResponse, WatchCreateRequest,
     WatchRequest, WatchResponse,
 };
 use crate::raft::etcd::wire::Message;
@@ -131,7 +131,7 @@ impl Source {
     pub(super) async fn has_users(&self) -> Result<bool, ImportError> {
         for method in ["Auth/UserList", "Auth/RoleList"] {
             match self.call(method, &Empty {}).await {
-                Ok(NamesResponse { names }) if names.is_empty() => {}
+                Ok(UserListResponse { users: names, .. }) if names.is_empty() => {}
                 Err(ImportError::Rejected(_, UNIMPLEMENTED, _)) => {}
                 Ok(_) | Err(ImportError::Rejected(..)) => return Ok(true),
                 Err(error) => return Err(error),

@@ -27,7 +27,7 @@
 //! event is disconnected, and gets the `gone` event when it reconnects.
 //!
 //! During an [outage](super::outage), a node ends its streams with `event: unavailable` and `{"error"}`, and rejects new watches with 503.
-//! The client resumes at another node.
+//! The client resumes at another node. A stream also ends so when its caller loses the permission, and the next request gets the reason.
 //!
 //! Sending changes takes at most an eighth of the node's time (`time_budget`). A watcher's memory is limited to three pages of
 //! events plus the kernel's send buffer (`WATCH_SEND_BUFFER` in `http::connection::hangup`). A watcher counts against the limit on watchers until its
@@ -43,6 +43,10 @@ pub(super) mod watchers;
 
 use hyper::Request;
 use hyper::body::{Bytes, Incoming};
+use netbelt_protocols::kv::caller::Caller;
+use netbelt_protocols::kv::rights::Need;
+use netbelt_protocols::kv::roles::Access;
+use netbelt_protocols::kv::txn::Span;
 
 use super::outage::Kind;
 use super::store::StoreApi;
@@ -52,11 +56,13 @@ use crate::raft::api::watch::pages::Filter;
 use crate::reply::{Refusal, Reply, no_content};
 
 /// Handles `GET /watch`.
-pub(super) async fn start(node: &StoreApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn start(node: &StoreApi, caller: &Caller, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters =
         Parameters::parse_binary(request.uri().query(), &["prefix", "after", "previous", "timeout"], &["prefix"])?;
     let previous = parameters.get("previous").map_or(Ok(false), str::parse);
     let previous = previous.map_err(|_| Refusal::bad_request("previous is true or false"))?;
+    let prefix = Bytes::copy_from_slice(parameters.bytes("prefix").unwrap_or_default());
+    node.permit(caller, Need::Keys(Access::Read, &Span::prefix(prefix.clone()))).await?;
     let slot = node.watchers.reserve_slot()?;
     if events::is_reconnect_after_gone(request.headers()) {
         return Ok(no_content());
@@ -81,6 +87,5 @@ pub(super) async fn start(node: &StoreApi, request: &Request<Incoming>) -> Resul
             return Err(Refusal::with_code(hyper::StatusCode::BAD_REQUEST, "future", &why));
         }
     }
-    let prefix = Bytes::copy_from_slice(parameters.bytes("prefix").unwrap_or_default());
-    node.watchers.subscribe(Filter { prefix, previous }, after, hold, slot)
+    node.watchers.subscribe(Filter { prefix, previous }, node.pass(caller), after, hold, slot)
 }

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use netbelt_protocols::kv::Gone;
+use netbelt_protocols::kv::rights::Need;
+use netbelt_protocols::kv::roles::Access;
 use netbelt_protocols::kv::txn::Span;
 use netbelt_wire::defaults::CLIENT_STALL;
 use netbelt_wire::{mutant, sse};
@@ -15,6 +17,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::pages::{Cursor, Filter, Pages, Versions};
+use crate::http::access::logins::Pass;
 use crate::http::exchange::events::{self, WATCH_KEEP_ALIVE};
 use crate::raft::watch::{CatchUp, Hub, Next, ROUND_WORK, Registry, Served, Stream, Turn};
 use crate::reply::BrokenOff;
@@ -36,6 +39,7 @@ pub(super) struct Connection {
     pub(super) parts: mpsc::Sender<Result<Bytes, BrokenOff>>,
     /// Cancelling this token aborts the connection.
     pub(super) abort: CancellationToken,
+    pub(super) pass: Pass,
 }
 
 #[derive(Debug)]
@@ -142,13 +146,8 @@ impl Hub<Watcher> {
             return;
         }
         self.queue(|_| true);
-        for Watcher { cursor, connection, .. } in self.close_all() {
-            let mut last = BytesMut::new();
-            sse::put(&mut last, Some(cursor.after), "unavailable", &json!({ "error": why }));
-            // No event can follow a partly sent one.
-            if cursor.is_within_event() || connection.parts.try_send(Ok(last.freeze())).is_err() {
-                connection.abort.cancel();
-            }
+        for watcher in self.close_all() {
+            watcher.end(why);
         }
     }
 
@@ -206,6 +205,16 @@ impl Watcher {
         }
     }
 
+    /// Sends the position and the reason as the last event.
+    fn end(&self, why: &str) {
+        let mut last = BytesMut::new();
+        sse::put(&mut last, Some(self.cursor.after), "unavailable", &json!({ "error": why }));
+        // No event can follow a partly sent one.
+        if self.cursor.is_within_event() || self.connection.parts.try_send(Ok(last.freeze())).is_err() {
+            self.connection.abort.cancel();
+        }
+    }
+
     fn send(&mut self, turn: &mut Turn<'_, Shared>) -> Served {
         let now = turn.round_start;
         if self.connection.parts.is_closed() {
@@ -220,6 +229,12 @@ impl Watcher {
             return Served::Ended;
         }
         self.stall_start = None;
+        if let Err(denial) = self.connection.pass.permits(Need::Keys(Access::Read, &self.span))
+            && !mutant!("users_watch_outlives_revocation")
+        {
+            self.end(&denial.to_string());
+            return Served::Ended;
+        }
         let (bytes, served) = match self.encode(turn) {
             Ok(bytes) => (bytes, Served::Free),
             // An error event cannot follow a partly sent event.
@@ -301,7 +316,7 @@ mod tests {
         let (parts, receiver) = mpsc::channel(1);
         let abort = CancellationToken::new();
         let filter = Filter { prefix: Bytes::from(prefix.to_owned()), previous: false };
-        hub.join(filter, after, Connection { parts, abort: abort.clone() }, through).unwrap();
+        hub.join(filter, after, Connection { parts, abort: abort.clone(), pass: Pass::default() }, through).unwrap();
         (receiver, abort)
     }
 
@@ -422,7 +437,7 @@ mod tests {
                     cursor = page.end;
                 }
                 expected.push(String::from_utf8(bytes).unwrap());
-                hub.join(filter, after, Connection { parts, abort: CancellationToken::new() }, through).unwrap();
+                hub.join(filter, after, Connection { parts, abort: CancellationToken::new(), pass: Pass::default() }, through).unwrap();
                 receivers.push(receiver);
             }
             let received = run_until_idle(&mut hub, &mut receivers.iter_mut().collect::<Vec<_>>(), &state, through);
@@ -547,7 +562,8 @@ mod tests {
         hub.stop();
         assert_eq!(active.try_recv().unwrap().unwrap(), "id: 1\n\n");
         assert!(stalled_abort.is_cancelled() && !active_abort.is_cancelled() && active.is_closed());
-        let connection = Connection { parts: mpsc::channel(1).0, abort: CancellationToken::new() };
+        let connection =
+            Connection { parts: mpsc::channel(1).0, abort: CancellationToken::new(), pass: Pass::default() };
         assert!(hub.join(Filter { prefix: Bytes::new(), previous: false }, 0, connection, 1).is_none());
     }
 }

@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::pages::Filter;
 use super::stream::{Connection, Watcher};
 use super::time_budget::{Clock, TimeBudget};
+use crate::http::access::logins::Pass;
 use crate::http::connection::hangup::{StreamSlot, TimeSpent};
 use crate::http::exchange::events;
 use crate::net::driver::{Handle, Stopped};
@@ -75,13 +76,14 @@ impl Watchers {
     pub(in crate::raft) fn subscribe(
         &self,
         filter: Filter,
+        pass: Pass,
         after: u64,
         hold: Hold,
         slot: OwnedSemaphorePermit,
     ) -> Result<Reply, Refusal> {
         let (parts, body) = mpsc::channel(1);
         let cut = CancellationToken::new();
-        let connection = Connection { parts, abort: cut.clone() };
+        let connection = Connection { parts, abort: cut.clone(), pass };
         let published = self.published_version();
         self.engine
             .with_hub(|hub| hub.join(filter, after, connection, published).map(|()| hub.adopt(hold)))

@@ -13,6 +13,7 @@ use super::stream::Stream;
 use crate::http::grpc::status::{Code, Status};
 use crate::raft::api::outage::Kind;
 use crate::raft::etcd::call::Call;
+use crate::raft::etcd::context::Context;
 use crate::raft::etcd::messages::{ResponseHeader, WatchRequest, WatchResponse};
 use crate::raft::etcd::shared::Etcd;
 use crate::raft::etcd::streams::{Receiver, Sender};
@@ -26,13 +27,14 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// While memory is short, a stream ends if its client takes longer for a page.
 const SLOW_CLIENT: Duration = Duration::from_secs(1);
 
-pub(in crate::raft::etcd) fn serve(etcd: &Arc<Etcd>, call: Call) -> Reply {
+pub(in crate::raft::etcd) fn serve(Context { etcd, caller, .. }: &Context, call: Call) -> Reply {
     if let Some(removal) = etcd.node.outages.reported(Kind::Removed) {
         return call.fail(removal.into());
     }
     let bell = Arc::new(Notify::new());
     let fatal_outage = call.fatal_outage();
-    let Some(id) = etcd.watches.engine.with_hub(|hub| hub.open(|id| Stream::new(id, Arc::clone(&bell)))) else {
+    let pass = etcd.node.pass(caller);
+    let Some(id) = etcd.watches.engine.with_hub(|hub| hub.open(|id| Stream::new(id, Arc::clone(&bell), pass))) else {
         return call.fail(Status::overloaded());
     };
     let (reply, requests, responses) = call.stream();

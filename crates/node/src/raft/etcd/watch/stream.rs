@@ -8,11 +8,16 @@ use std::mem;
 use std::sync::Arc;
 
 use netbelt_protocols::kv::Store;
+use netbelt_protocols::kv::request::Denial;
+use netbelt_protocols::kv::rights::Need;
+use netbelt_protocols::kv::roles::Access;
 use netbelt_wire::mutant;
 use tokio::sync::Notify;
 
 use super::page::Page;
 use super::watcher::{Lap, Position, RESPONSE_WORK, Watcher, response};
+use crate::http::access::logins::Pass;
+use crate::http::grpc::status::Status;
 use crate::raft::etcd::convert::revision;
 use crate::raft::etcd::messages::{WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::raft::watch;
@@ -45,6 +50,7 @@ pub(super) struct Stream {
     is_sending: bool,
     /// Signals that the outbox has responses.
     bell: Arc<Notify>,
+    pass: Pass,
 }
 
 impl Hub<Stream> {
@@ -157,8 +163,8 @@ impl watch::Stream for Stream {
 }
 
 impl Stream {
-    pub(super) fn new(id: u64, bell: Arc<Notify>) -> Self {
-        Self { id, bell, ..Self::default() }
+    pub(super) fn new(id: u64, bell: Arc<Notify>, pass: Pass) -> Self {
+        Self { id, bell, pass, ..Self::default() }
     }
 
     fn is_within_revision(&self) -> bool {
@@ -177,18 +183,19 @@ impl Stream {
     fn create(&mut self, request: &WatchCreateRequest, now: u64, registry: &mut Registry) {
         let answer = match self.admit(request, now, registry) {
             Ok(id) => response(id, now),
-            Err(why) => WatchResponse { canceled: true, cancel_reason: why.to_owned(), ..response(NO_WATCHER, now) },
+            Err(why) => WatchResponse { canceled: true, cancel_reason: why, ..response(NO_WATCHER, now) },
         };
         self.outbox.responses.push(WatchResponse { created: true, ..answer });
     }
 
-    fn admit(&mut self, request: &WatchCreateRequest, now: u64, registry: &mut Registry) -> Result<i64, &'static str> {
+    fn admit(&mut self, request: &WatchCreateRequest, now: u64, registry: &mut Registry) -> Result<i64, String> {
         if request.start_revision < 0 {
-            return Err("etcdserver: mvcc: required revision has been compacted");
+            return Err("etcdserver: mvcc: required revision has been compacted".to_owned());
         }
         let watcher = Watcher::new(request, now).ok_or("mvcc: watcher range is empty")?;
+        self.pass.permits(Need::Keys(Access::Read, &watcher.span)).map_err(cancel_reason)?;
         if request.watch_id != 0 && self.watchers.contains_key(&request.watch_id) {
-            return Err("mvcc: duplicate watch ID provided on the WatchStream");
+            return Err("mvcc: duplicate watch ID provided on the WatchStream".to_owned());
         }
         registry.room = registry.room.checked_sub(watcher.memory()).ok_or("this node has too many watchers")?;
         let mut id = request.watch_id;
@@ -244,6 +251,17 @@ impl Stream {
                 return;
             }
             let watcher = self.watchers.get_mut(&id).expect("a lap has only existing watchers");
+            // A revision that has begun is older than the revocation, and no other response may interrupt it.
+            if let Err(denial) = self.pass.permits(Need::Keys(Access::Read, &watcher.span))
+                && !watcher.is_within_revision()
+                && !mutant!("users_watch_outlives_revocation")
+            {
+                self.remove(id, registry);
+                let cancel_reason = cancel_reason(denial);
+                self.outbox.responses.push(WatchResponse { canceled: true, cancel_reason, ..response(id, self.limit) });
+                allowance.charge(RESPONSE_WORK);
+                continue;
+            }
             let group = registry.index.group(&watcher.span);
             let outcome = watcher.advance(id, lap, group, allowance, &mut self.outbox);
             let position = watcher.position();
@@ -279,4 +297,10 @@ impl Stream {
             self.outbox.responses.push(response(NO_WATCHER, self.limit));
         }
     }
+}
+
+/// Has the form of an error in Go, which etcd's client compares with its own.
+fn cancel_reason(denial: Denial) -> String {
+    let Status { code, message, .. } = denial.into();
+    format!("rpc error: code = {code:?} desc = {message}")
 }

@@ -77,7 +77,7 @@ impl Node {
     }
 
     fn open(&mut self) -> Option<u64> {
-        self.hub.open(|id| Stream::new(id, Arc::default()))
+        self.hub.open(|id| Stream::new(id, Arc::default(), Default::default()))
     }
 
     fn apply(&mut self, request: Request) {
