@@ -115,6 +115,11 @@ pub(super) async fn run(client: &Client, options: Options, output: &Output) -> R
                 }
                 error => failure(error),
             })?;
+            if enabled && client.keyring.is_none() {
+                tracing::warn!(
+                    "without a key or peer certificates, a program that poses as a member bypasses the users: see docs/users.md"
+                );
+            }
             output.result(&json!({ "enabled": enabled }), || state(enabled).to_owned())
         }
     }
@@ -263,7 +268,7 @@ fn list(all: &Users, output: &Output) -> Result<(), Failure> {
 
 fn describe(permission: &Value) -> String {
     let field = |name| optional_bytes(permission, name).ok().flatten().map(|bytes| escaped_bytes(&bytes));
-    let keys = match (field("prefix"), field("key"), field("from").unwrap_or_default(), field("before")) {
+    let keys = match (field("prefix"), field("key"), field("from").unwrap_or_default(), field("to")) {
         (Some(prefix), ..) => format!("{prefix}*"),
         (None, Some(key), ..) => key,
         (None, None, from, Some(before)) => format!("from {from} before {before}"),

@@ -34,13 +34,13 @@ pub enum Proof {
 }
 
 impl Caller {
-    /// Returns the session under which the store records a request, so that users cannot take or block each other's client names.
-    pub fn scope(&self, session: SessionId) -> SessionId {
-        let (Self::Unverified(user) | Self::User(user, _)) = self else { return session };
+    /// Gives a user's session a name of its own, so that users cannot take or block each other's client names.
+    pub(super) fn scope(&self, session: &mut SessionId) {
+        let (Self::Unverified(user) | Self::User(user, _)) = self else { return };
         let hash = Sha256::new().chain_update((user.len() as u64).to_be_bytes()).chain_update(&**user);
         let hash = hash.chain_update(&session.client).finalize();
         let since = parse_since(&session.client).map_or_default(|version| format!("{SINCE}{version}"));
         // No header can contain a zero byte, so no other caller has such a name.
-        SessionId { client: format!("\0{}{since}", hex::of(&hash[..16])).into(), ..session }
+        session.client = format!("\0{}{since}", hex::of(&hash[..16])).into();
     }
 }

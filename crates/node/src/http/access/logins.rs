@@ -4,11 +4,11 @@
 
 use std::sync::Arc;
 
+use netbelt_protocols::kv::EncodedRequest;
 use netbelt_protocols::kv::caller::{Caller, Name, Proof};
 use netbelt_protocols::kv::request::Denial;
 use netbelt_protocols::kv::rights::Need;
 use netbelt_protocols::kv::users::{User, Users};
-use netbelt_protocols::kv::{EncodedRequest, SessionId};
 use tokio::sync::watch;
 
 use super::credentials::{Credential, mac};
@@ -105,11 +105,6 @@ impl Logins {
         } else {
             known.permit(caller, Need::Administer).map(|()| write.clone())
         }
-    }
-
-    /// In format 4, members of older releases take the same writes, so all callers share their client names.
-    pub(crate) fn scope(&self, session: SessionId, caller: &Caller) -> SessionId {
-        if self.known.borrow().users.have_existed() { caller.scope(session) } else { session }
     }
 
     /// Returns the caller if that needs neither bcrypt nor newer users.

@@ -1,4 +1,4 @@
-//! Hashes and verifies passwords with bcrypt. That takes about 60 ms, so it runs beside the node's thread, one password at a time.
+//! Hashes and verifies passwords with bcrypt. That takes about 60 ms, so it runs beside the node's thread, one login at a time.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,17 +20,31 @@ const MAX_QUEUED: usize = 128;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Busy;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Passwords {
     /// For each user, a digest of its hash and of the password that has matched it. HTTP Basic sends a password with every request.
     verified: Mutex<HashMap<Name, blake3::Hash>>,
-    queue: Semaphore,
+    logins: Queue,
+    /// New passwords have a queue of their own, so that a flood of logins cannot delay the replacement of a stolen one.
+    changes: Queue,
+}
+
+#[derive(Debug)]
+struct Queue {
+    places: Semaphore,
     turn: Arc<Semaphore>,
 }
 
-impl Default for Passwords {
+impl Default for Queue {
     fn default() -> Self {
-        Self { verified: Mutex::default(), queue: Semaphore::new(MAX_QUEUED), turn: Arc::new(Semaphore::new(1)) }
+        Self { places: Semaphore::new(MAX_QUEUED), turn: Arc::new(Semaphore::new(1)) }
+    }
+}
+
+impl Queue {
+    async fn wait_for_turn(&self) -> Result<OwnedSemaphorePermit, Busy> {
+        let _place = self.places.try_acquire().or(Err(Busy))?;
+        Arc::clone(&self.turn).acquire_owned().await.or(Err(Busy))
     }
 }
 
@@ -39,7 +53,7 @@ impl Passwords {
     pub(crate) async fn hash(&self, password: &[u8]) -> Result<Hash, Busy> {
         assert!(password.len() <= MAX_PASSWORD_BYTES, "bcrypt would truncate the password");
         let password = password.to_vec();
-        let hashed = compute(self.wait_for_turn().await?, move || bcrypt::hash(password, COST)).await?;
+        let hashed = compute(self.changes.wait_for_turn().await?, move || bcrypt::hash(password, COST)).await?;
         hashed.map(Hash::from).or(Err(Busy)) // fails only without random numbers
     }
 
@@ -55,7 +69,7 @@ impl Passwords {
         } else if self.is_verified(name, hash, password) {
             return Ok(true);
         }
-        let turn = self.wait_for_turn().await?;
+        let turn = self.logins.wait_for_turn().await?;
         // Many clients of one user often start together.
         if self.is_verified(name, hash, password) {
             return Ok(true);
@@ -74,11 +88,6 @@ impl Passwords {
     /// Drops the digests of deleted users.
     pub(crate) fn retain(&self, users: &Users) {
         self.verified.lock().retain(|name, _| users.users.contains_key(name));
-    }
-
-    async fn wait_for_turn(&self) -> Result<OwnedSemaphorePermit, Busy> {
-        let _place = self.queue.try_acquire().or(Err(Busy))?;
-        Arc::clone(&self.turn).acquire_owned().await.or(Err(Busy))
     }
 }
 
@@ -125,12 +134,13 @@ mod tests {
         let name = Name::from("ada");
         let hash = bcrypt::hash("right", 4).unwrap().into();
         assert_eq!(passwords.verify(&name, &hash, b"right").await, Ok(true));
-        let _turn = passwords.wait_for_turn().await.unwrap();
+        let _turn = passwords.logins.wait_for_turn().await.unwrap();
         let mut waiting = Vec::from_iter((0..MAX_QUEUED).map(|_| Box::pin(passwords.verify(&name, &hash, b"wrong"))));
         for login in &mut waiting {
             assert_eq!(tokio::task::unconstrained(login).now_or_never(), None);
         }
         assert_eq!(passwords.verify(&name, &hash, b"wrong").await, Err(Busy));
         assert_eq!(passwords.verify(&name, &hash, b"right").await, Ok(true));
+        assert!(passwords.hash(b"new").await.is_ok());
     }
 }

@@ -12,6 +12,7 @@ use netbelt_protocols::kv::rights::Need;
 use netbelt_protocols::kv::users::{Change, Hash, ROOT, Secret};
 use netbelt_protocols::raft::Seat;
 use netbelt_wire::defaults::REQUEST_TIMEOUT;
+use tokio::time::Instant;
 
 use super::answers::Accepted;
 use super::store::{Call, StoreApi};
@@ -21,8 +22,10 @@ use crate::identity::data_dir::{STORE_FORMAT, USERS_FORMAT};
 use crate::reply::Refusal;
 use crate::runtime::waiting::ProgressLog;
 
-/// The pause between two attempts to enable users at a start.
-const ENABLE_PAUSE: Duration = Duration::from_millis(50);
+/// The pause between two attempts.
+const PAUSE: Duration = Duration::from_millis(50);
+/// How long the first user waits for the link to a member that has just started.
+const LINK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A password of 1 to 72 bytes, which no log shows.
 #[derive(Clone)]
@@ -84,16 +87,26 @@ impl StoreApi {
         })
     }
 
-    /// Fails unless every member has stated that it can apply format 5. A node that takes a vacant seat states that when it joins.
+    /// Fails unless every member states that it can apply format 5. A node that takes a vacant seat states that when it joins.
     async fn require_new_members(&self) -> Result<(), Refusal> {
-        let members = self.machine.inspect(|machine: &StoreNode| machine.raft().configuration().clone()).await?;
-        let versions = self.info.members.versions();
-        let others = members
-            .members()
-            .iter()
-            .filter(|(id, member)| **id != self.info.id && Seat::vacant(&member.addr).is_none());
-        for (id, _) in others {
-            let why = match versions.get(id) {
+        let configuration = self.machine.inspect(|machine: &StoreNode| machine.raft().configuration().clone()).await?;
+        let members = &self.info.members;
+        let end = Instant::now() + LINK_TIMEOUT;
+        for (id, member) in configuration.members() {
+            if *id == self.info.id || Seat::vacant(&member.addr).is_some() {
+                continue;
+            }
+            // A member that is down may return with an older release.
+            let version = || {
+                members
+                    .versions()
+                    .remove(id)
+                    .filter(|_| members.links().states().get(id).is_some_and(|link| link.is_up))
+            };
+            while version().is_none() && Instant::now() < end {
+                tokio::time::sleep(PAUSE).await;
+            }
+            let why = match version() {
                 Some(version) if version.applies >= Some(USERS_FORMAT) => continue,
                 Some(version) => format!("{id} runs netbelt {}, which has no users. Upgrade it first", version.netbelt),
                 None => format!(
@@ -119,7 +132,7 @@ pub(super) async fn enable_at_start(node: Arc<StoreApi>, RootPassword(password):
                 true,
             );
         }
-        tokio::time::sleep(ENABLE_PAUSE).await;
+        tokio::time::sleep(PAUSE).await;
     }
     let logins = &node.info.logins;
     logins.stop_awaiting_root();

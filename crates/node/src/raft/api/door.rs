@@ -52,12 +52,14 @@ impl StoreApi {
     ) -> Result<Caller, Refusal> {
         let caller = match visitor.claim {
             Claim::Proved(caller) => caller,
-            Claim::Unproved { credential, replaces_key } => match self.identify(&credential, replaces_key).await {
-                Ok(caller) => caller,
-                // Without a key, a wrong login counts as none where none is needed.
-                Err(_) if !replaces_key && (need.is_none() || self.serves_everybody()) => Caller::Anonymous,
-                Err(refusal) => return Err(self.explain(refusal, &credential, visitor.stranger)),
-            },
+            Claim::Unproved { credential, replaces_key } => {
+                let identified = self.identify(&credential, replaces_key).await;
+                match identified.map_err(|refusal| self.explain(refusal, &credential, visitor.stranger)) {
+                    // Without a key, a wrong login counts as none where none is needed.
+                    Err(_) if !replaces_key && (need.is_none() || self.serves_everybody()) => Caller::Anonymous,
+                    identified => identified?,
+                }
+            }
         };
         if let Some(need) = need {
             self.permit(&caller, need).await?;
@@ -97,7 +99,10 @@ impl StoreApi {
         }
         let log = |why: &str| from.inspect(|from| refusal_log::log(None, from.0, why));
         if let Some(keyring) = self.info.settings.keyring.as_ref().filter(|_| !self.info.logins.are_enabled()) {
-            let why = format!("the token is wrong, and users are not enabled. {}", token_advice(keyring));
+            let why = format!(
+                "the token is wrong, and no user can log in before raft-ctl user enable. {}",
+                token_advice(keyring)
+            );
             log(&why);
             return Refusal::denied(Denial::InvalidLogin, &why);
         }

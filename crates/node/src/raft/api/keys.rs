@@ -30,7 +30,7 @@ pub(super) fn set<'a>(
 ) -> Result<impl Future<Output = Result<Reply, Refusal>>, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
     let condition = condition_of(request.headers())?;
-    let call = Call::of(node, caller, &parameters, request.headers())?;
+    let call = Call::of(caller, &parameters, request.headers())?;
     let (Parts { headers, .. }, body) = request.into_parts();
     Ok(async move {
         let (body, reservation) = node.memory.body(body).await?;
@@ -60,7 +60,7 @@ pub(super) async fn delete(
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
     let key = binary_key_in_path(key)?;
     let operation = Operation::Delete { key: key.clone(), condition: condition_of(request.headers())? };
-    let Call { session, timeout, .. } = Call::of(node, caller, &parameters, request.headers())?;
+    let Call { session, timeout, .. } = Call::of(caller, &parameters, request.headers())?;
     let write = SessionRequest { session, operation }.encode();
     Ok(match written(node.write(write, caller, timeout).await?)?.0 {
         Outcome::Deleted { existed } => deleted(&key, existed),
@@ -80,7 +80,7 @@ pub(super) async fn delete_prefix(
     refuse_conditions(request.headers())?;
     let delete = Op::Delete(Delete { span: Span::prefix(Bytes::copy_from_slice(prefix)), previous: false });
     let (version, _, results) =
-        parts(run(node, delete.into(), Call::of(node, caller, &parameters, request.headers())?).await?);
+        parts(run(node, delete.into(), Call::of(caller, &parameters, request.headers())?).await?);
     let deleted = if let Some([OpResult::Delete { deleted, .. }]) = results.as_deref() { Some(deleted) } else { None };
     Ok(json(StatusCode::OK, &serde_json::json!({ "deleted": deleted, "version": version })))
 }
@@ -125,7 +125,7 @@ pub(super) async fn transaction(
 ) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let parameters = Parameters::parse(head.uri.query(), &["consistency", "timeout"])?;
-    let call = Call::of(node, caller, &parameters, &head.headers)?;
+    let call = Call::of(caller, &parameters, &head.headers)?;
     refuse_conditions(&head.headers)?;
     let (body, _reservation) = node.memory.body(body).await?;
     let txn = txn::parse(&body)?;

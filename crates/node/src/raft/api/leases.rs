@@ -32,7 +32,7 @@ pub(super) async fn route(
         _ => &["timeout"],
     };
     let parameters = Parameters::parse(head.uri.query(), names)?;
-    let call = Call::of(node, caller, &parameters, &head.headers)?;
+    let call = Call::of(caller, &parameters, &head.headers)?;
     match (method, id, id.and_then(|id| id.strip_suffix("/keep-alive"))) {
         (&Method::POST, None, _) => {
             let Grant { ttl } = from_json_like(&node.memory.body(body).await?.0, r#"{"ttl":"30s"}"#)?;

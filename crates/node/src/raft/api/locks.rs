@@ -276,7 +276,7 @@ async fn release(node: &StoreApi, caller: &Caller, request: &Request<Incoming>, 
     let lease = parameters.get("lease").ok_or_else(|| Refusal::bad_request("the parameter lease is missing"))?;
     let key = lock::key(name, lease_id(lease)?);
     let delete = Op::Delete(Delete { span: Span::Key(key.clone()), previous: false });
-    let call = Call::of(node, caller, &parameters, request.headers())?;
+    let call = Call::of(caller, &parameters, request.headers())?;
     let released = match node.execute(StoreRequest::Txn(delete.into()), call).await?.accepted()? {
         Reply::Txn { results: Some(results), .. } => Some(matches!(results[..], [OpResult::Delete { deleted: 1, .. }])),
         _ => None, // a late retry
@@ -286,7 +286,7 @@ async fn release(node: &StoreApi, caller: &Caller, request: &Request<Incoming>, 
 
 async fn show(node: &StoreApi, caller: &Caller, request: &Request<Incoming>, name: &[u8]) -> Result<Value, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout"])?;
-    let call = Call::of(node, caller, &parameters, request.headers())?;
+    let call = Call::of(caller, &parameters, request.headers())?;
     read(node, Get::new(Span::Key([name, b"/"].concat().into())), call).await?; // waits until this node is current
     let (version, queue) = contenders(node, caller, name, None).await?;
     let mut queue = queue.iter().flatten();

@@ -162,6 +162,7 @@ async fn add_member(
         Some(has) => {
             let is_other = match (has.incarnation, incarnation) {
                 (Some(current), Some(requested)) => current != requested,
+                (None, Some(requested)) if id == node.info.id => requested != known.incarnation(),
                 (None, Some(requested)) => !known.may_take_name(id.as_str(), requested),
                 (_, None) => false,
             };

@@ -37,7 +37,7 @@ pub(super) async fn room(node: &StoreApi) -> Result<Reply, Refusal> {
 
 pub(super) async fn step(node: &StoreApi, caller: &Caller, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
-    let call = Call::of(node, caller, &Parameters::parse(head.uri.query(), &["timeout"])?, &head.headers)?;
+    let call = Call::of(caller, &Parameters::parse(head.uri.query(), &["timeout"])?, &head.headers)?;
     let (body, _reservation) = node.memory.body(body).await?;
     let mut restore = Restore::decode(body).map_err(|error| {
         Refusal::bad_request(&format!("the body is no part of a restore: {error}. Use raft-ctl restore"))

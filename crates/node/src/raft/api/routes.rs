@@ -162,6 +162,8 @@ async fn route_store(node: &Arc<StoreApi>, caller: &Caller, request: Request<Inc
             let info = node.info.clone();
             let halted = node.machine.halted.get().cloned();
             let status = node.machine.inspect(move |machine| info.status(machine, halted.as_deref(), true)).await?;
+            // The values can be newer than the permission with which the request has arrived.
+            rules::need_of(&method, uri.path()).map_or(Ok(()), |need| node.info.logins.permit(caller, need))?;
             Ok(json(StatusCode::OK, &node.feed.with_times(status, Some(&node.info.disk))))
         }
         (_, "/kv") => {

@@ -296,13 +296,8 @@ impl<'a> Call<'a> {
         Self { caller, session: None, timeout, stale: false }
     }
 
-    pub(super) fn of(
-        node: &StoreApi,
-        caller: &'a Caller,
-        parameters: &Parameters<'_>,
-        headers: &HeaderMap,
-    ) -> Result<Self, Refusal> {
-        let session = session_of(headers)?.map(|session| node.info.logins.scope(session, caller));
+    pub(super) fn of(caller: &'a Caller, parameters: &Parameters<'_>, headers: &HeaderMap) -> Result<Self, Refusal> {
+        let session = session_of(headers)?;
         Ok(Self { session, stale: is_stale(parameters)?, ..Self::within(caller, parameters.timeout()?) })
     }
 }

@@ -18,6 +18,7 @@ use netbelt_client::binary::with_bytes;
 use netbelt_protocols::kv::caller::{Caller, Name};
 use netbelt_protocols::kv::rights::Need;
 use netbelt_protocols::kv::roles::{Access, Permission, Role};
+use netbelt_protocols::kv::txn::MAX_OPERATIONS;
 use netbelt_protocols::kv::users::{Change, Hash, ROOT, User, Users};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -103,6 +104,9 @@ impl Admin<'_> {
         if name.contains(':') {
             return Err(Refusal::bad_request("a name cannot contain a colon, because a login ends the name with one"));
         }
+        if prefixes.len() + read_prefixes.len() > MAX_OPERATIONS {
+            return Err(Refusal::bad_request(&format!("a new user has at most {MAX_OPERATIONS} prefixes")));
+        }
         let mut changes = vec![Change::AddUser { user: name.clone(), password: Some(self.hash(&password).await?) }];
         if *name != *ROOT {
             changes.push(Change::AddRole(name.clone()));
@@ -167,7 +171,7 @@ fn listing(all: &Users) -> Reply {
     reply::json(StatusCode::OK, &json!({ "enabled": all.is_enabled, "users": users, "roles": roles }))
 }
 
-/// Has `prefix`, or `key`, or `from` with an optional `before`.
+/// Has `prefix`, or `key`, or `from` with an optional `to`.
 fn permission(permission: &Permission) -> Value {
     let Permission { access, key, range_end } = permission;
     let name = match access {
@@ -181,6 +185,6 @@ fn permission(permission: &Permission) -> Value {
         (Some(prefix), _) => with_bytes(json, "prefix", prefix),
         (None, []) => with_bytes(json, "key", key),
         (None, [0]) => with_bytes(json, "from", key),
-        (None, _) => with_bytes(with_bytes(json, "from", key), "before", range_end),
+        (None, _) => with_bytes(with_bytes(json, "from", key), "to", range_end),
     }
 }
