@@ -205,6 +205,48 @@ def upgrade_raft():
     print("an older node joins")
 
 
+def upgrade_to_users() -> None:
+    """The first user waits for the last upgraded member. After it, the previous release refuses the data, and cannot join."""
+    root = {"Authorization": "Basic " + base64.b64encode(b"root:public").decode()}
+
+    def run(build: str, number: int) -> None:
+        if number in processes:
+            processes[number].terminate()
+            assert processes[number].wait() == 0
+        start(build, number)
+
+    def add_root() -> tuple[int, dict[str, str]]:
+        reply: tuple[int, dict[str, str]] = call(0, "POST", "/users", {"name": "root", "password": "public"})
+        return reply
+
+    def formats() -> list[int]:
+        return [call(number, "GET", "/status", None, root)[1].get("dataFormat") for number in range(3)]
+
+    for number in range(3):
+        run(OLD, number)
+    until(lambda: call(0, "POST", "/kv", {"key": "old", "value": "v"})[0] == 200 and formats() == [4] * 3)
+    for number in range(2):
+        run(NEW, number)
+        until(lambda: "Upgrade it first" in add_root()[1].get("error", ""))
+    until(lambda: formats() == [4] * 3)
+    run(NEW, 2)
+    until(lambda: add_root()[0] == 201)
+    assert call(0, "PUT", "/auth", {"enabled": True})[0] == 200
+    until(lambda: formats() == [5] * 3)
+    assert [call(number, "GET", "/kv/old", None, login)[0] for number in range(3) for login in [{}, root]] == [401, 200] * 3
+
+    processes[2].kill()
+    processes.pop(2).wait()
+    refused = subprocess.run(command(OLD, 2), capture_output=True, text=True, timeout=60, check=False)
+    assert refused.returncode == 6 and "format 5" in refused.stderr, refused
+    run(NEW, 2)
+    until(lambda: call(2, "GET", "/kv/old", None, root)[0] == 200)
+    assert call(0, "PUT", "/auth", {"enabled": False}, root)[0] == 200
+    refused = subprocess.run([*command(OLD, 3), f"--join=127.0.0.1:{PORTS[0]}"], capture_output=True, text=True, timeout=60, check=False)
+    assert "too old" in refused.stderr, refused
+    print("the first user waits for the last upgrade; then the previous release refuses the data, and cannot join")
+
+
 def spawn(name, build, tool, *arguments):
     """Starts the process `name`, after a clean exit of its predecessor."""
     if name in processes:
@@ -331,7 +373,7 @@ def end_processes():
 
 os.environ.update(HOME=HOME.name, XDG_STATE_HOME=HOME.name, XDG_CONFIG_HOME=HOME.name, PATH=f"{HOME.name}:{os.environ['PATH']}")
 try:
-    for scenario in [upgrade_etcd, compare_hashes, upgrade_raft, upgrade_replicas, upgrade_electors, mix_dht, mix_sync]:
+    for scenario in [upgrade_etcd, compare_hashes, upgrade_raft, upgrade_to_users, upgrade_replicas, upgrade_electors, mix_dht, mix_sync]:
         scenario()
         end_processes()
         shutil.rmtree(HOME.name)

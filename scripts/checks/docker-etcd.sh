@@ -58,6 +58,12 @@ check "Bitnami's health check passes" within_node etcd /opt/bitnami/scripts/etcd
 check "and so do others" within_node etcd sh -c 'nc -z localhost 2379 && wget -qO- http://localhost:2379/health | grep -q true'
 check "but not at a closed port" not within_node etcd nc -z localhost 1
 check "etcdutl reads a snapshot" within_node etcd sh -c 'etcdctl snapshot save /tmp/backup && etcdutl snapshot status /tmp/backup'
+export ETCD_ROOT_PASSWORD=public
+replace
+check "with a root password, Bitnami's health check passes" within 20 within_node etcd /opt/bitnami/scripts/etcd/healthcheck.sh
+check "root reads the old data" [ "$(client --user root:public get colour --print-value-only)" = green ]
+check "and a stranger does not" not reads colour green
+unset ETCD_ROOT_PASSWORD
 survives tests/etcd/compose/volume.yml replace
 
 survives tests/etcd/compose/health.yml restart

@@ -78,6 +78,8 @@ row() {
         sync_backup_*) unit=netbelt_sync tests=backup:: storms=storms seeds='' ;;
         sync_*) unit=netbelt_sync tests=engine:: storms=storms seeds='' ;;
         refused_after_proposal) unit=netbelt_node tests=raft::api:: storms='' seeds='' ;;
+        users_old_password_* | users_checked_* | users_trust_*) unit=netbelt_protocols tests=kv::tests::users:: storms='' seeds='' ;;
+        users_*) unit=netbelt_node tests=raft::api::tests::users:: storms='' seeds='' NETBELT_SEEDS=1 ;;
         watch_*) unit=netbelt_node tests=watch:: storms='' seeds='' ;;
         txn_* | history_* | compaction_* | lease_* | lock_* | follower_answers_* | commit_not_announced* | lost_write_*)
             unit=netbelt_protocols tests='kv::lock:: kv::tests::requests:: replicated::' storms=protocols seeds=simulation::store::
@@ -108,7 +110,7 @@ row() {
     case $mutant in
         bully_*) instrument model "$MUTANTS_OUT/protocols" --nocapture bully_model:: ;;
         replica_*) instrument model "$MUTANTS_OUT/protocols" --nocapture replica_model:: ;;
-        dht_* | merge_* | plan_* | sync_* | watch_* | refused_after_proposal) ;;
+        dht_* | merge_* | plan_* | sync_* | users_* | watch_* | refused_after_proposal) ;;
         timeouts_ignore_* | only_whole_* | slow_chunk_* | pace_*) ;; # the model checker has no time
         # The model checker has no store of data format 3. Its place is taken by the comparison with the store's model.
         txn_* | history_* | compaction_* | lease_*) instrument model "$MUTANTS_OUT/netbelt_sim" store:: ;;

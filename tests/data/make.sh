@@ -42,6 +42,7 @@
 #   0.9.0/values       values   the first that stores the lifetime of a DHT value
 #   0.9.0/rounds       rounds   the first whose `raft-ctl once` records its recent rounds
 #   0.9.0/acls         acls     the first whose backups keep the ACLs of NFS 4, and mark unread attributes; it has format 1
+#   0.9.0/users        users    the first with data format 5
 #   0.9.0/trees        trees    the first whose backups have format 2
 set -eu
 name=make.sh
@@ -152,6 +153,27 @@ restored() {
         [ $part = log ] || rctl snapshot
     done
     rctl list --json >"$sample/list.jsonl"
+    stop n1
+    pack n1
+}
+
+# Users in a snapshot and in the log after it, writes with a caller, a token, a credentials file, and both kinds of backup.
+# Each password is the name of its user.
+users() {
+    export RAFT_NODES=127.0.0.1:21911 NETBELT_USER=root NETBELT_PASSWORD=root
+    start n1 raft-node --id n1 --listen $RAFT_NODES --data-dir n1 --snapshot-every 1GiB
+    echo root | raft-ctl --timeout 60s user add root --password-stdin
+    raft-ctl user enable
+    for part in snapshot log; do
+        echo $part | raft-ctl user add $part --prefix $part/ --read-prefix shared/ --password-stdin --out "$sample/$part.credentials"
+        raft-ctl --credentials "$sample/$part.credentials" set $part/a 1 --ttl 50years
+        [ $part = log ] || raft-ctl snapshot
+    done
+    http "http://$RAFT_NODES/v3/auth/authenticate" -d '{"name":"log","password":"log"}' | jq -j .token >"$sample/token"
+    raft-ctl user list --json >"$sample/users.jsonl"
+    raft-ctl list --json >"$sample/list.jsonl"
+    raft-ctl snapshot --out "$sample/whole.backup"
+    etcdctl --endpoints $RAFT_NODES --user root:root snapshot save "$sample/etcd.backup"
     stop n1
     pack n1
 }

@@ -92,7 +92,7 @@ fn wrong_or_refused_setting_ends_before_a_port_is_bound() {
     let dir = data_dir();
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let ports = format!("--listen-peer-urls=http://{} --listen-client-urls={ANY}", taken.local_addr().unwrap());
-    let refused = "ETCD_ROOT_PASSWORD=secret ETCD_ROOT_PASSWORD_FILE=f ALLOW_NONE_AUTHENTICATION=no ETCD_CFG_NAME=a ETCD_CONF_FILE=f \
+    let refused = "ALLOW_NONE_AUTHENTICATION=no ETCD_CFG_NAME=a ETCD_CONF_FILE=f \
         --peer-cert-file=f ETCD_PEER_TRUSTED_CA_FILE=f --peer-auto-tls --peer-client-cert-auth=maybe --peer-crl-file=f --auto-tls \
         ETCD_CLIENT_CRL_FILE=false --client-cert-allowed-hostname=h --cipher-suites=c --tls-min-version=TLS1.1 --host-whitelist=h \
         ETCD_CA_FILE=f NETBELT_TRUSTED_CA_FILE=f --force-new-cluster --proxy=on --discovery-srv=d \
@@ -103,6 +103,8 @@ fn wrong_or_refused_setting_ends_before_a_port_is_bound() {
     for (setting, message) in named.chain([
         ("--name=a ETCD_NAME=a", "both --name and ETCD_NAME"),
         ("ALLOW_NONE_AUTHENTICATION=no", "other than yes"),
+        (&format!("ETCD_ROOT_PASSWORD={}", "secret".repeat(13)), "1 to 72 bytes"),
+        ("ETCD_ROOT_PASSWORD_FILE=/dev/null", "1 to 72 bytes"),
         ("--listen-metrics-urls=https://127.0.0.1:0 --trusted-ca-file=f", "no client port"),
         ("--listen-client-urls=https://127.0.0.1:0 --client-cert-auth", "needs the CAs"),
         ("--peer-cert-file=f --peer-key-file=f", "Set --peer-trusted-ca-file"),

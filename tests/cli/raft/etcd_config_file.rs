@@ -62,7 +62,7 @@ fn wrong_or_refused_file_names_its_key_and_creates_nothing() {
         ),
         ("client-transport-security:\n  client-cert-auth: ''", "", "must be true or false"),
         ("peer-transport-security:\n  client-cert-auth: true", "", "Set peer-transport-security.cert-file"),
-        ("", "ETCD_ROOT_PASSWORD=secret", "cannot apply ETCD_ROOT_PASSWORD"),
+        ("", "ETCD_ROOT_PASSWORD_FILE=/dev/null", "ETCD_ROOT_PASSWORD_FILE"),
         ("", "--max-history=0", "--max-history"),
         ("", "--moved=perhaps", "--moved"),
     ] {

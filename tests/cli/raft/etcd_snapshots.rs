@@ -134,10 +134,23 @@ fn unusable_snapshot_is_refused_with_its_cause() {
     fs::copy(format!("{SAMPLE}/data.tar.gz"), dir.join("packed")).unwrap();
     utl(dir, "restore packed --data-dir data").expect(1).expect_stderr(&["zcat FILE | ... restore -"]);
     restore(dir, "n1", "plain.db --renumber").expect(2).expect_stderr(&["--renumber"]);
-    utl(dir, "status users.db").expect(0).expect_stderr(&["--drop-users"]);
-    restore(dir, "n1", "users.db").expect(1).expect_stderr(&["authentication", "--drop-users"]);
-    restore(dir, "n1", "users.db --drop-users").expect(0).expect_stderr(&["users and roles"]);
-    assert!(!restore(dir, "n2", "plain.db").expect(0).stderr.contains("users"));
+}
+
+#[test]
+fn snapshot_of_etcd_keeps_its_users_unless_they_are_dropped() {
+    let home = data_dir();
+    let dir = home.path();
+    unpack(dir);
+    restore(dir, "kept", "users.db").expect(0).expect_stderr(&["1 users"]);
+    restore(dir, "dropped", "users.db --drop-users").expect(0).expect_stderr(&["users and roles"]);
+    for (id, codes) in [("kept", [0, 5, 5]), ("dropped", [0; 3])] {
+        let node = TestNode::start(node_in(dir, id));
+        let logins = ["NETBELT_USER=root NETBELT_PASSWORD=public", "NETBELT_USER=root NETBELT_PASSWORD=wrong", ""];
+        for (login, code) in logins.into_iter().zip(codes) {
+            run(tool("raft-ctl", dir, &format!("{login} --nodes {} --timeout 60s get last/put", node.addr)))
+                .expect(code);
+        }
+    }
 }
 
 #[test]

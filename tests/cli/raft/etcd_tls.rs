@@ -16,7 +16,7 @@ const AES_256: &str = "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384";
 const OFFERS: [&str; 3] = ["-tls1_2 -cipher AES128", "-tls1_2 -cipher AES256", "-tls1_3"];
 
 /// Writes `ca`, and the certificates `a`, `b` and `c` with these common names and the hosts `a.etcd` to `c.etcd`. All share `key`.
-fn issue(dir: &Path) {
+pub(super) fn issue(dir: &Path) {
     let mut command = Command::new("sh");
     command.current_dir(dir).arg("-ec").arg(
         "openssl ecparam -name prime256v1 -genkey -noout -out key

@@ -41,6 +41,7 @@ mod slips;
 mod store;
 mod switch;
 mod upgrades;
+mod users;
 mod versions;
 mod volumes;
 mod watch;

@@ -41,6 +41,12 @@ fn first_minute_with_a_key_matches_real_output() {
 
 #[test]
 #[ignore = "slow"]
+fn users_manual_matches_real_output() {
+    runs_as_written(&Page { path: "docs/users.md", ..Page::default() });
+}
+
+#[test]
+#[ignore = "slow"]
 fn bully_elect_manual_matches_real_output() {
     let waits = &[
         ("--leader 3", Reports("bully-elect status 127.0.0.1:7103", "leader.*1,2 ")),

@@ -9,7 +9,7 @@ services:
       - ETCD_ADVERTISE_CLIENT_URLS=http://etcd:2379
       - ETCD_AUTO_COMPACTION_RETENTION=1
       - ETCD_QUOTA_BACKEND_BYTES=8589934592
-      - ETCD_ROOT_PASSWORD=
+      - ETCD_ROOT_PASSWORD=${ETCD_ROOT_PASSWORD:-}
     volumes: ["data:/bitnami/etcd"]
 
 volumes:

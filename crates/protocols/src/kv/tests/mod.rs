@@ -5,6 +5,7 @@ mod requests;
 mod restores;
 mod room;
 mod skips;
+mod users;
 
 use std::assert_matches;
 

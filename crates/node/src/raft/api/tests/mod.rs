@@ -1,5 +1,7 @@
 //! Tests the HTTP layer with three real nodes in one process. A request that was rejected, for any reason, must not have taken effect.
 
+mod users;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
