@@ -26,7 +26,7 @@ CHANGES = {
 }
 WITH_KEY = ("TestCtlV3MemberRemoveClientTLS",)
 PROGRAM = PACKAGE / f"{zlib.crc32(repr(CHANGES).encode()):x}.test"
-MIN_TESTS = 140
+MIN_TESTS = 206
 # The subjects that do not apply, with a pattern for their tests. The first match counts.
 LEFT_OUT = {
     "the v2 API": "V2",
@@ -34,7 +34,6 @@ LEFT_OUT = {
     "etcd's files, log lines and version": (
         "Corrupt|Offline|RevBump|BootstrapDefrag|JsonLogging|RejectMessage|Authority|EtcdPeer|CurlCipher|ExampleConfig"
     ),
-    "users and roles": "Auth(?!ority)|CtlV3Role|CtlV3User",
     "etcd's proxies": "Grpc[Pp]roxy|TestGateway",
     "an older etcd, or one with failpoints": "Upgrade|MixVersions|FailoverOnDefrag|Reproduce17780|TestLeaseRevoke_",
 }

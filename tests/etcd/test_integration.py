@@ -5,10 +5,11 @@ from adapter.build import PROGRAM, build, names_in, sources
 from go_tests import Suite
 
 TESTS = build()
-MIN_TESTS = 222
+MIN_TESTS = 239
 SKIPS = {
     "TestLeaseKeepAliveHandleFailure": "etcd has disabled it",
     "TestTxnReadRetry": "etcd has disabled it",
+    "TestV3AuthOldRevConcurrent": "etcd has disabled it",
     "TestWatchResumeInitRev": "past events arrived before it had cut the connection",
 }
 FAILURES = {

@@ -14,9 +14,9 @@ TESTS = GOPATH / "src/go.etcd.io/etcd/tests"
 PACKAGE = TESTS / "adapter"
 PROGRAM = PACKAGE / "adapter.test"
 SOURCES = [
-    *(f"v3_{name}_test.go" for name in ("election", "grpc", "health", "kv", "lease", "stm", "watch")),
+    *(f"v3_{name}_test.go" for name in ("auth", "election", "grpc", "health", "kv", "lease", "stm", "watch")),
     *(f"v3{name}_grpc_test.go" for name in ("election", "lock")),
-    *(f"clientv3/{name}_test.go" for name in ("kv", "mirror", "namespace", "txn", "watch")),
+    *(f"clientv3/{name}_test.go" for name in ("kv", "mirror", "mirror_auth", "namespace", "role", "txn", "user", "watch")),
     "clientv3/connectivity/server_shutdown_test.go",
     "clientv3/experimental/recipes/v3_*_test.go",
     "clientv3/lease/leas*_test.go",
@@ -58,6 +58,8 @@ def compile_program():
     for path in sources():
         text = re.sub(r"(?m)^package \w+", "package adapter", path.read_text())
         text = re.sub(rf"{FRAMEWORK_IMPORT}|\b(integration|clientv3test|embed)\.", "", text)
+        if path.parent.name == "clientv3":  # etcd's other package has a function of this name
+            text = text.replace("authSetupRoot", "authSetupRootByClient")
         (PACKAGE / f"{path.parent.name}_{path.name}").write_text(text)
     command, previous = [TOOLS / "go/bin/go", "test", "-c", *OPTIONS], None
     while (done := subprocess.run(command, cwd=PACKAGE, env=os.environ | ENVIRONMENT, capture_output=True, text=True)).returncode:

@@ -83,6 +83,7 @@ type services struct {
 	Watch       pb.WatchClient
 	Lease       pb.LeaseClient
 	Maintenance pb.MaintenanceClient
+	Auth        pb.AuthClient
 	Lock        v3lockpb.LockClient
 	Election    v3electionpb.ElectionClient
 }
@@ -94,6 +95,7 @@ func toGRPC(client *clientv3.Client) services {
 		Watch:       pb.NewWatchClient(connection),
 		Lease:       pb.NewLeaseClient(connection),
 		Maintenance: pb.NewMaintenanceClient(connection),
+		Auth:        pb.NewAuthClient(connection),
 		Lock:        v3lockpb.NewLockClient(connection),
 		Election:    v3electionpb.NewElectionClient(connection),
 	}

@@ -113,9 +113,12 @@ func (m *member) GRPCURL() string {
 	return m.address
 }
 
-// WaitOK waits until the member serves a linearizable read.
+// WaitOK waits until the member serves a linearizable read, or demands a login for it.
 func (m *member) WaitOK(t testing.TB) {
-	until(t, "a read from "+m.name, func() bool { return m.call("kv/range", `{"key":"YQ=="}`, &struct{}{}) })
+	until(t, "a read from "+m.name, func() bool {
+		var failure struct{ Message string }
+		return m.call("kv/range", `{"key":"YQ=="}`, &failure) || failure.Message == "etcdserver: user name is empty"
+	})
 }
 
 func (m *member) leads() bool {
@@ -128,7 +131,7 @@ func (m *member) leads() bool {
 	return m.call("maintenance/status", "{}", &status) && status.Leader == status.Header.Member
 }
 
-// call returns true if a request to the JSON gateway succeeds.
+// call returns true if a request to the JSON gateway succeeds. result also receives an error.
 func (m *member) call(path, request string, result interface{}) bool {
 	client := http.Client{Timeout: 2 * time.Second}
 	response, err := client.Post("http://"+m.address+"/v3/"+path, "application/json", strings.NewReader(request))
@@ -136,5 +139,5 @@ func (m *member) call(path, request string, result interface{}) bool {
 		return false
 	}
 	defer response.Body.Close()
-	return response.StatusCode == http.StatusOK && json.NewDecoder(response.Body).Decode(result) == nil
+	return json.NewDecoder(response.Body).Decode(result) == nil && response.StatusCode == http.StatusOK
 }
