@@ -38,6 +38,21 @@ METHODS = {
     "maintenance/transfer-leadership": "Maintenance.MoveLeader",
     "auth/authenticate": "Auth.Authenticate",
     "auth/status": "Auth.AuthStatus",
+    "auth/enable": "Auth.AuthEnable",
+    "auth/disable": "Auth.AuthDisable",
+    "auth/user/add": "Auth.UserAdd",
+    "auth/user/get": "Auth.UserGet",
+    "auth/user/list": "Auth.UserList",
+    "auth/user/delete": "Auth.UserDelete",
+    "auth/user/changepw": "Auth.UserChangePassword",
+    "auth/user/grant": "Auth.UserGrantRole",
+    "auth/user/revoke": "Auth.UserRevokeRole",
+    "auth/role/add": "Auth.RoleAdd",
+    "auth/role/get": "Auth.RoleGet",
+    "auth/role/list": "Auth.RoleList",
+    "auth/role/delete": "Auth.RoleDelete",
+    "auth/role/grant": "Auth.RoleGrantPermission",
+    "auth/role/revoke": "Auth.RoleRevokePermission",
 }
 # aetcd has no definitions of Lock and Election. These are the fields of each request and response, in the order of their numbers.
 LOCK_METHODS = {

@@ -144,7 +144,6 @@ def test_advice_names_flags_that_work():
         with member(2, "--initial-cluster-state=existing"):
             until(lambda: status(urls[2], *RANGE) == 200)
         assert "Peer URLs already exists" in run(*ctl, "member", "add", "n3", "--peer-urls", peers[2], status=1)
-        assert "--trusted-ca-file" in run(*ctl, "user", "add", "root:x", status=1)
 
 
 def test_each_flag_of_etcd_is_known():

@@ -17,6 +17,18 @@ txn; txn; lease list; lease timetolive 1f --keys; lease keep-alive 1f --once; le
 lease keep-alive 1f; lease grant 60; del a --prev-kv; del '' --prefix; compaction 5 --physical; compaction 5; watch a --rev=2
 alarm list; alarm disarm; defrag; lock l -- printenv ETCD_LOCK_REV
 """
+USERS_SCRIPT = """
+auth status; auth enable; user add root:r; user add u:p; user add u:p; user add robot --no-password; role add r; role add r
+role grant-permission r read k; role grant-permission r write a c; role grant-permission r readwrite p/ --prefix
+role grant-permission r read x --from-key; role grant-permission r read '' --prefix; role grant-permission r read b a; role get r
+role revoke-permission r '' --prefix; role revoke-permission r none; user grant-role u r; user grant-role u none; user get u --detail
+auth enable; user list; --user=root:r user list; --user=root:r role list; --user=root:r role get root; --user=root:r auth status
+--user=u:p put p/1 v; --user=u:p put k v; --user=u:p get p/ --prefix; --user=u:p watch a; --user=u:p lock p/l -- echo held
+--user=u:p lock l -- echo held; --user=u:p user get u --detail; --user=u:p user get root; --user=u:wrong get k; --user=robot:x get k
+--user=root:r user passwd u --interactive=false; --user=u:p get k; --user=u:new get k
+--user=root:r user delete root; --user=root:r user revoke-role u r; --user=u:new get k; --user=root:r role delete r
+--user=root:r user delete u; auth disable; --user=root:r auth disable; --user=root:r get k; auth status
+"""
 TXN = 'value("a") = "2"\nmod("c") > "0"\n\nput a 4\nget a\n\ndel c\n\n'
 VARIES = r'\{"level".*\n|(ID|_id|Term|_term)" ?: ?\d+|remaining\(\d+s|lease \w+ granted with TTL(?=\(60s)|127.0.0.1:\d+'
 
@@ -86,9 +98,10 @@ def test_endpoints_agree_and_the_leader_moves(cluster):
     assert cluster.leader() == cluster.follower
 
 
-def test_users_and_roles_are_unimplemented(cluster):
-    commands = """auth enable; auth disable; user add u:p; user delete u; user get u; user list; user passwd u --interactive=false;
-        user grant-role u r; user revoke-role u r; role add r; role delete r; role get r; role list;
-        role grant-permission r read k; role revoke-permission r k"""
-    for command in commands.split(";"):
-        assert "code = Unimplemented" in run(*etcdctl(cluster), *command.split(), stdin="p\n", status=1)
+def test_commands_for_users_print_what_they_print_with_etcd():
+    def outputs(servers):
+        for command in re.split("[;\n]", USERS_SCRIPT.strip()):
+            yield command, re.sub(VARIES, "", run(*etcdctl(servers), *shlex.split(command), stdin="new\n", status=None))
+
+    with Cluster() as ours, Etcd() as etcd:
+        assert list(outputs(ours)) == list(outputs(etcd))

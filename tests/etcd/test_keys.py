@@ -80,6 +80,8 @@ def test_read_only_token_changes_nothing(cluster, kind):
     session = kind(cluster.addr, ca).ok("auth/authenticate", name="u", password=token(cluster.dir / "monitor.key"))["token"]
     reader, lease, name = kind(cluster.addr, ca, token=session), owner.grant(), kind.__name__.encode()
     leader, key = owner.ok("election/campaign", name=name, lease=lease)["leader"], {"key": b"a"}
+    owner.ok("auth/user/add", name=name.decode(), password="secret")
+    owner.ok("auth/role/add", name=name.decode())
     writes = [
         ("kv/put", key),
         ("kv/deleterange", key),
@@ -101,6 +103,9 @@ def test_read_only_token_changes_nothing(cluster, kind):
         ("election/proclaim", {"leader": leader, "value": b"new"}),
         ("election/resign", {"leader": leader}),
         ("maintenance/transfer-leadership", {"targetID": owner.ok("maintenance/status")["header"]["member_id"]}),
+        *((f"auth/{name}", {}) for name in ("enable", "disable")),
+        *((f"auth/user/{name}", {}) for name in ("add", "delete", "changepw", "grant", "revoke")),
+        *((f"auth/role/{name}", {}) for name in ("add", "delete", "grant", "revoke")),
     ]
     reads = {path: {} for path in METHODS if path not in dict(writes)} | {
         "kv/range": key,
@@ -109,6 +114,8 @@ def test_read_only_token_changes_nothing(cluster, kind):
         "election/leader": {"name": name},
         "election/observe": {"name": name},
         "auth/authenticate": {"name": "u", "password": session},
+        "auth/user/get": {"name": name.decode()},
+        "auth/role/get": {"role": name.decode()},
     }
     assert set(dict(writes) | reads) == {*METHODS, *LOCK_METHODS}
 

@@ -136,7 +136,7 @@ def test_files_and_users_of_etcd_get_advice(node, tmp_path):
         with Process(*node.ctl, "import", "--force", etcd.addr, *login) as process:
             output = process.communicate(timeout=TIMEOUT)[0].decode()
         assert "leases imported" in output
-        return output.count("users and roles, which are not imported: every client")
+        return output.count("users and roles, which only a restore of its snapshot takes: every client")
 
     with Etcd() as etcd:
         etcdctl(etcd.addr, "snapshot", "save", tmp_path / "db")

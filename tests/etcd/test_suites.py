@@ -12,11 +12,8 @@ from servers import Cluster, Etcd, run
 SUITES = Path(os.environ["ETCD_TOOLS"], "suites")
 EXCEPTIONS = {
     "etcd3gw": {},
-    "aetcd": {
-        "users and roles": "test_auth",
-        "`etcdctl snapshot status` reads only etcd's file format": "test_snapshot",
-    },
-    "etcd-client": {"users and roles": "test_auth test_role test_user"},
+    "aetcd": {"`etcdctl snapshot status` reads only etcd's file format": "test_snapshot"},
+    "etcd-client": {},
 }
 
 
@@ -34,7 +31,7 @@ def outcomes(suite):
         )
     else:
         for command in ("add root:rootpwd", "grant-role root root"):  # the suite expects this user
-            run("etcdctl", "user", *command.split(), status=None)
+            run("etcdctl", "user", *command.split())
         artifacts = map(json.loads, (SUITES / "artifacts.jsonl").read_text().splitlines())
         programs = [it["executable"] for it in artifacts if it.get("executable") and it["profile"]["test"]]
         output = "".join(run(program, "--test-threads=1", status=None, timeout=900) for program in programs)
