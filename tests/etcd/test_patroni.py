@@ -1,4 +1,7 @@
-"""Patroni manages two PostgreSQL servers on three raft-nodes with a key. One logs in with a certificate, the other with the token."""
+"""Patroni manages two PostgreSQL servers on three raft-nodes with a key and users.
+
+One logs in with a password, as a user that has only its prefix. The other has the key's certificate, and patronictl its token.
+"""
 
 import contextlib
 import json
@@ -12,6 +15,16 @@ from servers import PORTS, Cluster, Process, run, until
 TTL = 20
 
 
+def store_settings(cluster, login):
+    return {"hosts": cluster.endpoints, "protocol": "https", "cacert": cluster.certs / "ca.crt", **login}
+
+
+def patronictl(cluster, *arguments, status=0, **login):
+    file = cluster.dir / "patronictl.yml"
+    file.write_text(json.dumps({"etcd3": store_settings(cluster, login)}, default=str))
+    return run("patronictl", "--config-file", file, *arguments, status=status)
+
+
 class Member(Process):
     def __init__(self, name, cluster, **login):
         self.name, self.port, self.log, api = name, next(PORTS), cluster.dir / f"{name}.log", f"127.0.0.1:{next(PORTS)}"
@@ -19,7 +32,7 @@ class Member(Process):
         settings = {
             "scope": "demo",
             "name": name,
-            "etcd3": {"hosts": cluster.endpoints, "protocol": "https", "cacert": cluster.certs / "ca.crt", **login},
+            "etcd3": store_settings(cluster, login),
             "restapi": {"listen": api, "connect_address": api},
             "watchdog": {"mode": "off"},
             "bootstrap": {"dcs": {"ttl": TTL, "loop_wait": 2, "retry_timeout": 9}},
@@ -74,11 +87,17 @@ def timed(what, condition):
 
 def test_patroni_has_one_primary_through_failures():
     with Cluster(key=True) as cluster, contextlib.ExitStack() as stack:
-        first = stack.enter_context(Member("pg1", cluster, cert=cluster.certs / "client.crt", key=cluster.certs / "client.key"))
+        run(*cluster.ctl, "user", "add", "root", "--password-stdin", stdin="secret")
+        run(*cluster.ctl, "user", "add", "patroni", "--prefix=/service/demo/", "--password-stdin", stdin="elephant")
+        run(*cluster.ctl, "user", "enable")
+        first = stack.enter_context(Member("pg1", cluster, username="patroni", password="elephant"))
         timed("pg1 is the primary", first.write)
-        token = run("raft-node", "keygen", "--token", cluster.key).strip()
-        second = stack.enter_context(Member("pg2", cluster, username="patroni", password=token))
+        second = stack.enter_context(Member("pg2", cluster, cert=cluster.certs / "client.crt", key=cluster.certs / "client.key"))
         timed("pg2 replicates", lambda: second.has(1))
+
+        token = run("raft-node", "keygen", "--token", cluster.key).strip()
+        assert "pg2" in patronictl(cluster, "list", "demo", username="anyone", password=token)
+        assert "permission denied" in patronictl(cluster, "list", "other", status=1, username="patroni", password="elephant")
 
         # Each node dies once as the leader, so that one of them has Patroni's connection.
         held = cluster.json("get", "/service/demo/leader")
