@@ -42,7 +42,7 @@ ON_BOTH = {
     "it expects the cluster id that etcd derives from an https peer URL": "GetFormat",
 }
 FAILURES = {
-    "etcd": ON_BOTH | {"Debian's build formats JSON differently": "MissiongLeaderKey|MaintenanceHash"},
+    "etcd": ON_BOTH | {"Debian's build formats JSON differently": "MissiongLeaderKey|MaintenanceHash|V3CurlAuth"},
     "netbelt": ON_BOTH
     | {
         "the interval of progress reports is fixed": "WatchDelayForPeriodic",
