@@ -2,6 +2,8 @@
 # Tests raft-node with etcd's clients, and beside a real etcd: run.sh [PART...] [OPTION of pytest...]
 #
 #   differential  random requests to both stores; RUNS (4) sequences from SEED (1) on
+#   rights        likewise, with users, roles and revocations
+#   users         passwords through a killed leader, certificates as users, and snapshots with users
 #   services      what random requests do not reach: streams, expiry, locks, elections, large data, bursts
 #   etcdctl       its commands, except the load generators of `check`
 #   keys          certificates and tokens
@@ -41,7 +43,7 @@ end_with clean
 apart='unshare --net --pid --fork --kill-child --mount-proc'
 
 failed=''
-for part in ${parts:-differential services etcdctl keys certificates command config_file peers life alerts operation import snapshots kubernetes patroni suites integration e2e}; do
+for part in ${parts:-differential rights users services etcdctl keys certificates command config_file peers life alerts operation import snapshots kubernetes patroni suites integration e2e}; do
     case $part in
     kubernetes | certificates | life) needed=kubernetes/bin/kube-apiserver option='' ;;
     patroni) needed=python/bin/patroni option=' --all' ;;
