@@ -195,7 +195,7 @@ fn first_user_waits_for_all_members_and_survives_the_leader() {
     };
     wait_for_links(&cluster, 1);
     let at_leader = Ctl::new(dir.path(), &[cluster.addr(leader)]);
-    at_leader.run("", "user add root").expect(1).expect_stderr(&[&format!("{} is not connected", Cluster::id(absent))]);
+    at_leader.run("", "user add root").expect(5).expect_stderr(&[&format!("{} is not connected", Cluster::id(absent))]);
     assert_eq!(cluster.node(leader).get("/status").json()["dataFormat"], 4);
 
     cluster.restart(absent);

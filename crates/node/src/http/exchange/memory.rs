@@ -16,8 +16,8 @@ use std::time::Duration;
 use bytes::BytesMut;
 use futures_util::future::poll_immediate;
 use http_body_util::BodyExt;
-use hyper::StatusCode;
 use hyper::body::{Body as _, Bytes, Incoming};
+use hyper::{Request, StatusCode, Version};
 use netbelt_client::http::connection::transmission_time;
 use netbelt_os::lock::Mutex;
 use netbelt_wire::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
@@ -46,9 +46,21 @@ pub(crate) const MAX_ANSWER_MEMORY: usize = 128 << 20;
 /// A response above this size counts against the memory limit for large responses.
 pub(crate) const LARGE_ANSWER: usize = 64 << 10;
 
+/// Covers the largest request in JSON.
+const MAX_DISCARDED: u64 = 4 << 20;
+
 /// Returns the deadline for the next part of a body that began at `start`. It fails after a silence, or below the rate of any working link.
 pub(crate) fn body_deadline(start: Instant, received: usize) -> Instant {
     Instant::now().min(start + transmission_time(received)) + BODY_TIMEOUT
+}
+
+/// Reads and drops the body of a refused request of HTTP/1. Otherwise the connection would end, and the client could miss the response.
+pub(crate) async fn discard_body(request: &mut Request<Incoming>) {
+    let is_bounded = request.body().size_hint().exact().is_some_and(|size| size <= MAX_DISCARDED);
+    if is_bounded && request.version() != Version::HTTP_2 {
+        let reading = async { while let Some(Ok(_)) = request.body_mut().frame().await {} };
+        let _ = tokio::time::timeout(BODY_TIMEOUT, reading).await; // a slower client loses its connection
+    }
 }
 
 /// Memory reserved for a body. `None` if the body is too small to need a reservation.

@@ -18,6 +18,7 @@ use super::{admission, backup, keys, leases, locks, members, outage, restore, ru
 use crate::http::access::logins::{Logins, Pass};
 use crate::http::connection::server::AsyncHandler;
 use crate::http::connection::share::{Pools, Share};
+use crate::http::exchange::memory::discard_body;
 use crate::http::exchange::request::Parameters;
 use crate::http::monitoring::openapi::{self, Document};
 use crate::http::monitoring::{monitor, probe, welcome};
@@ -88,7 +89,10 @@ impl AsyncHandler for Api {
             Ok(caller) => caller,
             Err(visitor) => match Box::pin(node.admit(visitor, need)).await {
                 Ok(caller) => caller,
-                Err(refusal) => return refusal.into_reply(),
+                Err(refusal) => {
+                    Box::pin(discard_body(&mut request)).await;
+                    return refusal.into_reply();
+                }
             },
         };
         if let Some(refusal) = node.contradiction()

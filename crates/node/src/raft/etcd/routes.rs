@@ -19,6 +19,7 @@ use super::wire::Message;
 use super::{auth, cluster, health, kv, lease, lock, maintenance, streams, watch};
 use crate::http::access::gate::{self, Stranger};
 use crate::http::connection::share::Share;
+use crate::http::exchange::memory::discard_body;
 use crate::http::grpc::meter::{self, Calls};
 use crate::http::grpc::status::{Code, Status};
 use crate::reply;
@@ -141,6 +142,9 @@ pub(in crate::raft) fn answer(
     let etcd = Arc::clone(etcd);
     Box::pin(async move {
         let caller = etcd.node.admit(visitor, need).await.map_err(Status::from);
+        if caller.is_err() {
+            discard_body(&mut request).await;
+        }
         // An admitted call must not stay in the small memory for strangers.
         let was_stranger = need.is_some() && caller.is_ok() && request.extensions_mut().remove::<Stranger>().is_some();
         dispatch(&etcd, request, if was_stranger { None } else { share }, index, caller).await

@@ -104,7 +104,7 @@ async fn each_route_is_closed_unless_it_is_listed_here() {
         for user in [None, APP] {
             let attempt = attempt.clone().by(user);
             let response = if matches!(&*name, "GET /events" | "POST /v3/watch") {
-                attempt.open(&node).await.until(&["data:", "created"]).await.to_owned()
+                attempt.open(&node).await.until(&["event-stream", "created"]).await.to_owned()
             } else {
                 let (status, body) = attempt.send(&node).await;
                 format!("HTTP/1.1 {status} {body}")

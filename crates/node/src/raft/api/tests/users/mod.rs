@@ -13,6 +13,7 @@ use netbelt_client::http::connection::Client;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout_at};
 
 use super::{TIMEOUT, TestNode};
 
@@ -90,8 +91,9 @@ impl Stream {
     /// Reads until the response has one of `texts`, or ends. Returns all of it so far.
     async fn until(&mut self, texts: &[&str]) -> &str {
         let mut buffer = [0; 4096];
+        let end = Instant::now() + TIMEOUT;
         while !texts.iter().any(|text| self.received.contains(text)) {
-            let read = tokio::time::timeout(TIMEOUT, self.socket.read(&mut buffer)).await;
+            let read = timeout_at(end, self.socket.read(&mut buffer)).await;
             match read.unwrap_or_else(|_| panic!("none of {texts:?} in {}", self.received)).unwrap() {
                 0 => break,
                 count => self.received.push_str(&String::from_utf8_lossy(&buffer[..count])),
