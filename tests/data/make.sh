@@ -165,11 +165,12 @@ users() {
     echo root | raft-ctl --timeout 60s user add root --password-stdin
     raft-ctl user enable
     for part in snapshot log; do
-        echo $part | raft-ctl user add $part --prefix $part/ --read-prefix shared/ --password-stdin --out "$sample/$part.credentials"
-        raft-ctl --credentials "$sample/$part.credentials" set $part/a 1 --ttl 50years
+        echo $part | raft-ctl user add $part --prefix $part/ --read-prefix shared/ --password-stdin --out $part.credentials
+        raft-ctl --credentials $part.credentials set $part/a 1 --ttl 50years
         [ $part = log ] || raft-ctl snapshot
     done
     http "http://$RAFT_NODES/v3/auth/authenticate" -d '{"name":"log","password":"log"}' | jq -j .token >"$sample/token"
+    cp snapshot.credentials "$sample"
     raft-ctl user list --json >"$sample/users.jsonl"
     raft-ctl list --json >"$sample/list.jsonl"
     raft-ctl snapshot --out "$sample/whole.backup"
