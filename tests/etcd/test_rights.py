@@ -19,6 +19,14 @@ USERS = ["root", "ada", "bob", "é:1"]
 ROLES = ["root", "one", "two", "three"]
 PASSWORDS = ["first", "second", "ü" * 36]
 ANONYMOUS, FORGER = "no token", "a forged token"
+# A caller without a valid login gets no stream from raft-node. etcd opens one, and cancels its watcher with the same code and text.
+REFUSED_WATCHES = {
+    f"rpc error: code = {name} desc = {message}": {"code": code, "message": message, "status": status}
+    for name, code, status, message in [
+        ("InvalidArgument", 3, 400, "etcdserver: user name is empty"),
+        ("Unauthenticated", 16, 401, "etcdserver: invalid auth token"),
+    ]
+}
 STEPS = 400
 FIRST_SEED, RUNS = int(os.environ["SEED"]), int(os.environ["RUNS"])
 
@@ -201,6 +209,7 @@ def run(stores: list[StoreWithLogins], seed: int, tally: collections.Counter[str
         store.reset()
     for number, step in enumerate(generator.steps()):
         answers = [store.perform(step) for store in stores]
+        answers[0] = REFUSED_WATCHES.get(answers[0].get("cancel_reason", ""), answers[0])
         outcome = answers[0].get("message") or answers[0].get("cancel_reason", "ok")
         is_restricted = step.caller in generator.logged_in - {"root"}
         tally[f"{step.path}{' of a user' * is_restricted}: {outcome}"] += 1
