@@ -134,7 +134,7 @@ async fn bad_message_gets_a_status_and_the_connection_stays() {
         ("KV/Txn", nested, 13, "nested more than"),
         ("KV/Txn", many, 13, "too many elements"),
         ("KV/Txn", proto(2, [0xff]), 13, "not valid protobuf"),
-        ("Auth/UserAdd", proto(1, "ada"), 12, "has no users and roles"),
+        ("Auth/UserRename", proto(1, "ada"), 12, "does not implement"),
     ] {
         let error = grpc.call(method, &message).await.unwrap_err().to_string();
         assert!(error.starts_with(&format!("code {code}: ")) && error.contains(why), "{why}: {error}");

@@ -302,8 +302,8 @@ mod tests {
     #[test]
     fn newer_or_damaged_identity_file_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join(IDENTITY), r#"{"format":5,"whatever":"it holds"}"#).unwrap();
-        assert_matches!(open(dir.path()), Err(DataDirError::Newer { format: 5, .. }));
+        fs::write(dir.path().join(IDENTITY), r#"{"format":6,"whatever":"it holds"}"#).unwrap();
+        assert_matches!(open(dir.path()), Err(DataDirError::Newer { format: 6, .. }));
         for damaged in ["{", "", r#"{"format":1}"#] {
             fs::write(dir.path().join(IDENTITY), damaged).unwrap();
             assert_matches!(open(dir.path()), Err(DataDirError::Damaged { .. }), "{damaged}");

@@ -321,7 +321,7 @@ fn snapshot_in_newer_format_is_rejected() {
     bytes[0] = FORMAT + 1;
     let error = restore([Bytes::from(bytes)]).unwrap_err();
     assert_eq!(error, SnapshotError::Format(FORMAT + 1));
-    assert!(error.to_string().contains("format 5") && error.to_string().contains("format 4"), "{error}");
+    assert!(error.to_string().contains("format 6") && error.to_string().contains("format 5"), "{error}");
 }
 
 #[test]
