@@ -2,8 +2,9 @@
 
 use std::ffi::OsString;
 
+use netbelt_base::escape::escaped;
 use netbelt_cli::{Failure, Kind};
-use netbelt_client::{Client, CredentialsError};
+use netbelt_client::{Client, CredentialsError, Error, Login};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(about = None, long_about = None)]
@@ -41,5 +42,22 @@ impl LoginOptions {
                 Err(Failure::usage("set both NETBELT_USER and NETBELT_PASSWORD, or neither"))
             }
         }
+    }
+}
+
+/// Returns the variables that pass `login` to another tool.
+pub(super) fn variables(login: &Login) -> [(&str, &str); 3] {
+    [("NETBELT_CREDENTIALS", ""), ("NETBELT_USER", login.name()), ("NETBELT_PASSWORD", login.password())]
+}
+
+/// Names the user in a refusal, because a variable may have chosen it.
+pub(super) fn explain(failure: Failure, login: Option<&Login>) -> Failure {
+    let (Some(login), Some(error)) = (login, failure.error.downcast_ref::<Error>()) else { return failure };
+    if error.is_key_mismatch() {
+        failure.remedy(". A user needs --credentials with a file from raft-ctl user passwd instead")
+    } else if matches!(error, Error::NoLogin(_) | Error::NoPermission(_)) {
+        failure.context(format!("as the user {}", escaped(login.name())))
+    } else {
+        failure
     }
 }

@@ -54,6 +54,11 @@ impl Login {
         &self.name
     }
 
+    #[doc(hidden)]
+    pub fn password(&self) -> &str {
+        &self.password
+    }
+
     /// Returns the value of the header `Authorization`.
     #[doc(hidden)]
     pub fn authorization(&self) -> String {

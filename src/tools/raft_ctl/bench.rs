@@ -28,6 +28,9 @@ pub(super) struct Options {
     /// Number of keys
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..))]
     keys: u32,
+    /// Start of the keys, which are not deleted afterwards
+    #[arg(long, default_value = "bench/")]
+    prefix: String,
     #[command(flatten)]
     period: Period,
     /// Nodes that receive the requests
@@ -50,11 +53,13 @@ fn value_size(text: &str) -> Result<usize, String> {
 }
 
 pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> Result<(), Failure> {
-    let Options { clients, reads, value, keys, period, target } = *options;
+    let Options { clients, reads, value, keys, ref prefix, period, target } = *options;
     let leader = if target == Target::Leader { Some(status::leader(client).await?.1) } else { None };
     let tally = Rc::new(RefCell::new(Tally::default()));
-    let clients =
-        Load { clients, reads, value_bytes: value, keys, leader }.start(client, &tally).await.map_err(of_client)?;
+    let clients = Load { clients, reads, value_bytes: value, keys, prefix: prefix.clone(), leader }
+        .start(client, &tally)
+        .await
+        .map_err(of_client)?;
     let start = || tally.borrow_mut().measure(true);
     let done = || tally.borrow().operations();
     let Measured { seconds, signal } = period.run("operations", output, start, done, None, |_| Ok(())).await?;
@@ -100,7 +105,7 @@ fn report(options: &Options, tally: &Tally, seconds: f64, signal: Option<u8>, ou
     match signal {
         Some(signal) => Err(netbelt_cli::helpers::interrupted(signal)),
         None if tally.operations() == 0 => {
-            let kind = if tally.is_full { Kind::Peer } else { Kind::NoLeader };
+            let kind = if tally.is_rejected { Kind::Peer } else { Kind::NoLeader };
             Err(Failure::new(kind, format!("no request was answered: {error}")))
         }
         None => Ok(()),

@@ -187,6 +187,9 @@ fn failure(error: ImportError, has_begun: bool) -> Failure {
         ImportError::NotEmpty => (Kind::No, ". --force replaces its keys and leases"),
         ImportError::Locked(_) => (Kind::No, ". Stop that client, or delete the key"),
         ImportError::Rejected(_, PERMISSION_DENIED, _) => (Kind::Peer, ". Name a --user that can read all keys"),
+        ImportError::Rejected(_, _, ref why) if why.ends_with("user name is empty") => {
+            (Kind::Peer, ". Log in to etcd with --user")
+        }
         ImportError::KeySize(_) | ImportError::ValueSize(..) => (Kind::No, ". Delete or shorten it in etcd"),
         ImportError::TooLarge { .. } => (Kind::Peer, ". Give the nodes more memory, or raise --max-data"),
         ImportError::Compacted(_)

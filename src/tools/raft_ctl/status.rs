@@ -226,7 +226,13 @@ fn row(addr: &str, status: &Result<Status, Error>, nodes: &Statuses) -> (Vec<Str
         Err(error) => {
             let mut members = nodes.values().flatten().flat_map(|status| &status.members);
             let id = members.find(|member| member.addr.as_deref() == Some(addr)).and_then(|member| member.id.as_ref());
-            let state = if matches!(error, Error::Silent(..)) { "no answer" } else { "down" };
+            let state = if matches!(error, Error::Silent(..)) {
+                "no answer"
+            } else if matches!(error, Error::NoLogin(_)) {
+                "no login"
+            } else {
+                "down"
+            };
             (vec![cell(id), cell(Some(addr)), state.to_owned()], cell(Some(error)))
         }
     }

@@ -42,10 +42,10 @@ enum Action {
         #[arg(value_parser = name)]
         name: String,
         /// Permit reading and writing the keys that start with this; can be repeated [default: NAME/]
-        #[arg(long)]
+        #[arg(long, value_parser = prefix)]
         prefix: Vec<String>,
         /// Permit only reading the keys that start with this; can be repeated
-        #[arg(long, value_name = "PREFIX")]
+        #[arg(long, value_name = "PREFIX", value_parser = prefix)]
         read_prefix: Vec<String>,
         #[command(flatten)]
         password: Password,
@@ -80,7 +80,17 @@ struct Password {
 
 fn name(text: &str) -> Result<String, String> {
     let is_valid = !text.is_empty() && text == text.trim() && !text.contains(|c: char| c == ':' || c.is_control());
-    is_valid.then(|| text.to_owned()).ok_or_else(|| "a name has no colon, and no space at its ends".to_owned())
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or_else(|| "a name is not empty, and has no colon and no space at its ends".to_owned())
+}
+
+/// Takes `shop/*`, as the output shows it. An empty text is more likely an unset variable than all keys.
+fn prefix(text: &str) -> Result<String, String> {
+    if text.is_empty() {
+        return Err("it is empty. For all keys, write '*'".to_owned());
+    }
+    Ok(text.strip_suffix('*').unwrap_or(text).to_owned())
 }
 
 pub(super) async fn run(client: &Client, options: Options, output: &Output) -> Result<(), Failure> {
@@ -133,6 +143,9 @@ fn failure(error: Error) -> Failure {
     match error {
         Error::Rejected(404, _) => {
             Failure::of(Kind::No, error).code(Code::NotFound).remedy(" (raft-ctl user list shows them)")
+        }
+        Error::Rejected(409, ref why) if why.contains("a role") => {
+            Failure::of(Kind::No, error).remedy(". Choose another name, or run etcdctl role delete")
         }
         Error::Rejected(409, _) => Failure::of(Kind::No, error),
         _ if error.is_outcome_unknown() => of_client(error).remedy(" (raft-ctl user list shows the result)"),
@@ -226,7 +239,9 @@ async fn read_password() -> Result<String, Failure> {
     let text = String::from_utf8(bytes).or(Err(Failure::usage("the password on stdin is not UTF-8")))?;
     let password = text.trim_end_matches(['\r', '\n']);
     if password.is_empty() || password != password.trim() || password.contains(char::is_control) {
-        return Err(Failure::usage("the password on stdin must be one line, without a space at its ends"));
+        return Err(Failure::usage(
+            "the password on stdin must be one line that is not empty, without a space at its ends",
+        ));
     }
     Ok(password.to_owned())
 }
@@ -236,7 +251,7 @@ fn create(path: &Path, text: &str) -> Result<(), Failure> {
     let mut file = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(path) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
             return Err(Failure::usage(format!(
-                "{} already exists. Remove it, or choose another --out",
+                "{} already exists, and may have a valid password. Check raft-ctl user list, or choose another --out",
                 path.display()
             )));
         }

@@ -13,9 +13,9 @@ pub(crate) fn of_client(error: Error) -> Failure {
             ". If the node demands a client certificate, check --cert and --key"
         }
         Error::Connection(Connect { .. }) => ". Start raft-node there, or name others with --nodes",
-        Error::NoLogin(why) if why.contains("keygen") => "", // the node has named the remedy
+        Error::NoLogin(why) if why.contains(". ") => "", // the node has named the remedy
         Error::NoLogin(_) => ". Pass --credentials with a current file from raft-ctl user",
-        Error::NoPermission(_) => " (as root, raft-ctl user list shows the permissions)",
+        Error::NoPermission(_) => ". The user root sees the permissions with raft-ctl user list",
         Error::Unavailable(_) => " (raft-ctl status shows which nodes run)",
         Error::Gone(_) => " (watch without --after, then list the keys)",
         _ => "",

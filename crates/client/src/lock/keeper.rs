@@ -85,6 +85,7 @@ async fn keep_alive(client: Client, lease: LeaseId, ttl: Duration, expiry: watch
     let mut ticks = interval(ttl / ATTEMPTS_PER_TTL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut next_node = client.preferred.load(Ordering::Relaxed);
+    let mut has_warned = false;
     while let Some(ends) = { *expiry.borrow() } {
         tokio::select! {
             _ = ticks.tick() => {
@@ -105,6 +106,10 @@ async fn keep_alive(client: Client, lease: LeaseId, ttl: Duration, expiry: watch
                 }
                 other => match other.map(|response| Error::of(&response, str::to_owned)) {
                     Ok(Error::NoLease(_)) => _ = expiry.send_replace(None),
+                    Ok(error @ (Error::NoLogin(_) | Error::NoPermission(_))) if !has_warned => {
+                        tracing::warn!("the lock will be lost, because its lease cannot be renewed: {error}");
+                        has_warned = true;
+                    }
                     Ok(error) | Err(error) => tracing::debug!("keep-alive at {}: {error}", client.nodes[node]),
                 },
             },

@@ -1,4 +1,4 @@
-//! Measures the throughput and latency of writes and reads. The keys under `bench/` are not deleted afterwards.
+//! Measures the throughput and latency of writes and reads. The keys are not deleted afterwards.
 //!
 //! The load is a closed loop: each client has one connection and one request in flight. A stall therefore delays only one request per
 //! client, and appears only in the maximum latency. To show stalls of the whole cluster, such as an election or a slow disk, the report
@@ -12,6 +12,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use hyper::StatusCode;
 use netbelt_client::http::connection::ClientError;
+use netbelt_client::request::encoded;
 use netbelt_client::{Client, Error, Status};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -27,6 +28,7 @@ pub struct Load {
     pub reads: f64,
     pub value_bytes: usize,
     pub keys: u32,
+    pub prefix: String,
     /// The leader's address, if only the leader is to receive requests.
     pub leader: Option<String>,
 }
@@ -41,8 +43,8 @@ pub struct Tally {
     pub reads: ResponseStats,
     pub errors: u64,
     pub first_error: Option<String>,
-    /// True if a write was rejected because the store is full.
-    pub is_full: bool,
+    /// True if a request was rejected because the store is full, or for its user.
+    pub is_rejected: bool,
     measuring: bool,
 }
 
@@ -152,17 +154,20 @@ impl BenchClient {
     async fn send_requests(&mut self, connection: &mut Connection) -> String {
         let mut path = String::new();
         let mut body = String::new();
+        let in_path = encoded(&self.load.prefix).to_string();
+        let quoted = serde_json::Value::from(&*self.load.prefix).to_string();
+        let in_body = &quoted[1..quoted.len() - 1];
         let mut started = Instant::now();
         loop {
             let key = self.rng.next_u64() % u64::from(self.load.keys);
             let is_read = (self.rng.next_u32() as f64) < self.load.reads * f64::from(u32::MAX);
             let result = if is_read {
                 path.clear();
-                let _ = write!(path, "/kv/bench%2F{key}"); // writing to a `String` cannot fail
+                let _ = write!(path, "/kv/{in_path}{key}"); // writing to a `String` cannot fail
                 connection.get(&path, started).await
             } else {
                 body.clear();
-                let _ = write!(body, r#"{{"key":"bench/{key}","value":"{}"}}"#, self.value);
+                let _ = write!(body, r#"{{"key":"{in_body}{key}","value":"{}"}}"#, self.value);
                 connection.post("/kv", body.as_bytes(), started).await
             };
             let answer = match result {
@@ -176,7 +181,7 @@ impl BenchClient {
                 if matches!(answer.status, 503 | 504) {
                     return error;
                 }
-                self.tally.borrow_mut().is_full |= answer.status == 507;
+                self.tally.borrow_mut().is_rejected |= matches!(answer.status, 401 | 403 | 507);
                 self.tally.borrow_mut().error(error);
                 tokio::time::sleep(ERROR_DELAY).await;
                 started = Instant::now();

@@ -99,10 +99,11 @@ impl StoreApi {
         }
         let log = |why: &str| from.inspect(|from| refusal_log::log(None, from.0, why));
         if let Some(keyring) = self.info.settings.keyring.as_ref().filter(|_| !self.info.logins.are_enabled()) {
-            let why = format!(
-                "the token is wrong, and no user can log in before raft-ctl user enable. {}",
-                token_advice(keyring)
-            );
+            let why = if self.info.logins.users().have_existed() {
+                "users are disabled, so only the key's token is valid. Run raft-ctl user enable with the key".to_owned()
+            } else {
+                format!("the token is wrong. {}", token_advice(keyring))
+            };
             log(&why);
             return Refusal::denied(Denial::InvalidLogin, &why);
         }
