@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use clap::ValueEnum;
+use netbelt_client::Login;
 use netbelt_client::tls::Keyring;
 
 use super::error::{Error, cannot};
@@ -62,6 +63,7 @@ pub(crate) struct Launcher {
     /// Absolute paths of the key files.
     pub(crate) keys: Vec<String>,
     pub(crate) keyring: Option<Arc<Keyring>>,
+    pub(crate) login: Option<Login>,
 }
 
 /// A node, by its number from 1.

@@ -87,6 +87,7 @@ fn client(cluster: &Cluster) -> Client {
     let mut client = Client::new(cluster.addrs());
     client.server = cluster.kind.tool();
     client.keyring = cluster.launcher.keyring.clone();
+    client.login.clone_from(&cluster.launcher.login);
     client
 }
 

@@ -59,8 +59,10 @@ impl<'a> Ctl<'a> {
 fn application_stays_under_its_prefix() {
     let dir = data_dir();
     let node = TestNode::alone(dir.path());
-    let ctl = Ctl::new(dir.path(), &[node.addr]);
-    let added = ctl.run("", "user add app --prefix app/ --read-prefix shared/").expect(0).json();
+    // The second node is down, which must not hide a refusal.
+    let ctl = Ctl::new(dir.path(), &[node.addr, reserved()]);
+    ctl.run("", "user add app --prefix=").expect(2);
+    let added = ctl.run("", "user add app --prefix app/* --read-prefix shared/").expect(0).json();
     assert_eq!(added, json!({ "name": "app", "enabled": false, "file": "app.credentials" }));
     assert_eq!(fs::metadata(dir.path().join("app.credentials")).unwrap().permissions().mode() & 0o777, 0o600);
     assert_eq!(node.get("/status").json()["dataFormat"], 5);
@@ -70,11 +72,15 @@ fn application_stays_under_its_prefix() {
     ctl.succeed("", &["set shared/a 1", "user add root", "user enable"]);
 
     ctl.refuse("", "get shared/a", "no_login");
-    ctl.succeed(APP, &["set app/a 1 --ttl 1h", "get shared/a", "lock app/x -- true", "once app/x -- true", "status"]);
-    ctl.succeed(APP, &["get app/once/x", "list app/"]);
+    ctl.succeed(APP, &["set app/a 1 --ttl 1h", "get shared/a", "lock app/x -- true", "once app/x -- true"]);
+    ctl.succeed(
+        APP,
+        &["get app/once/x", "list app/", "members", "bench --prefix app/ --clients 1 --duration 100ms --warm-up 0s"],
+    );
     for line in ["set shared/a 2", "get other", "list", "lock x -- true", "once x -- true", "watch", "user list"] {
         ctl.refuse(APP, line, "no_permission");
     }
+    ctl.run(APP, "get other").expect_stderr(&["as the user app"]);
     let listed = ctl.run(ROOT, "user list").expect(0).stdout;
     assert!(
         listed.contains(r#"[{"access":"readwrite","prefix":"app/"},{"access":"read","prefix":"shared/"}]"#),
@@ -256,6 +262,18 @@ fn only_a_new_cluster_takes_the_users_of_a_backup() {
     let ctl = Ctl::new(dir.path(), &[new.addr]);
     ctl.succeed(APP, &["get app/a"]);
     ctl.refuse("", "get app/a", "no_login");
+}
+
+#[test]
+fn local_cluster_with_users_starts_again_with_a_login() {
+    let dir = data_dir();
+    let addr = reserved();
+    let cluster = |line: &str| run(tool("cluster", dir.path(), &format!("--dir cluster {line}")));
+    cluster(&format!("up 1 --port {}", addr.port())).expect(0);
+    Ctl::new(dir.path(), &[addr]).succeed("", &["user add root", "user enable"]);
+    let results = ["leader", "down", &format!("{ROOT} up"), "destroy"].map(cluster);
+    assert_eq!(results.each_ref().map(|result| result.code), [5, 0, 0, 0].map(Some), "{results:?}");
+    assert!(results[0].stderr.contains("--credentials"));
 }
 
 #[test]

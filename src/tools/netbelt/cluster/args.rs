@@ -7,9 +7,11 @@ use netbelt_cli::args;
 
 use crate::local_cluster::directory::{Cluster, NodeKind, SIZES};
 use crate::tools::key_options::KeyFiles;
+use crate::tools::login_options::LoginOptions;
 
 #[derive(Debug, clap::Args)]
 #[command(about = "Run a cluster on this machine, and kill or disconnect its nodes", mut_arg("key_file", |option| option.global(true)))]
+#[command(mut_arg(LoginOptions::ID, |option| option.global(true)))]
 #[command(after_help = "Examples:\n  \
     netbelt cluster up 5\n  \
     netbelt cluster kill leader\n  \
@@ -35,6 +37,8 @@ pub(in crate::tools::netbelt) struct Options {
     pub(super) bin: Option<std::ffi::OsString>,
     #[command(flatten)]
     pub(super) keys: KeyFiles,
+    #[command(flatten)]
+    pub(super) login: LoginOptions,
     #[command(subcommand)]
     pub(super) action: Action,
 }

@@ -11,6 +11,7 @@ pub(super) use args::Options;
 use args::{Action, Targets};
 use netbelt_cli::signals::interruptible;
 use netbelt_cli::{Code, Failure, Kind, Output};
+use netbelt_client::Client;
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -19,10 +20,14 @@ use crate::local_cluster::error::{Error, cannot};
 use crate::local_cluster::process::{self, Process, Started};
 use crate::local_cluster::{destroy, requests};
 use crate::tools::key_options::KeyFiles;
+use crate::tools::login_options;
 
 const LEADER: &str = "leader";
 
-pub(super) async fn run(Options { kind, dir, bin, keys, action }: Options, output: &Output) -> Result<(), Failure> {
+pub(super) async fn run(
+    Options { kind, dir, bin, keys, login, action }: Options,
+    output: &Output,
+) -> Result<(), Failure> {
     let likely = kind.unwrap_or_else(|| if matches!(action, Action::Up(_)) { NodeKind::Raft } else { kind_in_use() });
     let is_guess = kind.is_none() && dir.is_none();
     let (kind, dir) = dir.map_or_else(|| (Some(likely), likely.default_dir()), |dir| (kind, dir));
@@ -39,7 +44,9 @@ pub(super) async fn run(Options { kind, dir, bin, keys, action }: Options, outpu
     }
     let keys = key_paths(&keys, &dir)?;
     let keyring = KeyFiles::new(&keys).keyring()?;
-    let launcher = Launcher { bin: bin.filter(|bin| !bin.is_empty()).map(Into::into), keys, keyring };
+    // The key is root, so a login that is meant for an application must not replace it.
+    let login = if keyring.is_none() { login.apply(Client::new([String::new()]))?.login } else { None };
+    let launcher = Launcher { bin: bin.filter(|bin| !bin.is_empty()).map(Into::into), keys, keyring, login };
     if let Action::Up(up) = &action {
         return up::run(kind, &dir, launcher, up, output).await;
     }
@@ -70,7 +77,10 @@ impl From<Error> for Failure {
                 (Kind::NoLeader, format!(". Start them with {}", kind.up()))
             }
             Error::NoLeader(..) => (Kind::NoLeader, String::new()),
-            Error::WrongKey(_) => (Kind::Peer, ". Pass its key to `netbelt cluster --key-file`".into()),
+            Error::WrongKey(_) => (
+                Kind::Peer,
+                ". Pass its key to `netbelt cluster --key-file`, or the login of root to --credentials".into(),
+            ),
             Error::NotCut(..) => (Kind::Peer, String::new()),
             Error::Silent(..) | Error::Request(..) => (Kind::Unreachable, String::new()),
         };
@@ -220,6 +230,9 @@ async fn join(cluster: &Cluster, id: &str, at: &str) -> Result<Node, Failure> {
     if requests::is_member(cluster, member, node).await {
         tracing::warn!("{node} is still a member, so the others reject it. Run `raft-ctl members remove {node}`");
     }
+    if cluster.launcher.login.is_some() {
+        tracing::warn!("with users, {node} joins only after `raft-ctl members add {node}={}`", cluster.addr(node));
+    }
     start(cluster, &[node], Some(member)).await.map(|()| node)
 }
 
@@ -231,6 +244,9 @@ fn exec_status(cluster: &Cluster, output: &Output) -> Error {
     };
     match (Launcher { bin: None, ..cluster.launcher.clone() }).command(tool, &["status"]) {
         Ok(mut command) => {
+            if let Some(login) = &cluster.launcher.login {
+                command.envs(login_options::variables(login));
+            }
             let error = command.args(addrs).args(output.is_json().then_some("--json")).exec();
             cannot("run", Path::new(tool))(error)
         }
