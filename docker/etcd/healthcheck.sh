@@ -10,7 +10,12 @@ https://*)
     ;;
 esac
 password=${ETCD_ROOT_PASSWORD:-}
-[ -z "${ETCD_ROOT_PASSWORD_FILE:-}" ] || password=$(tr -d '\r' <"$ETCD_ROOT_PASSWORD_FILE")
+if [ -n "${ETCD_ROOT_PASSWORD_FILE:-}" ]; then
+    # As the server does, drop a byte order mark and the line's end.
+    password=$(cat "$ETCD_ROOT_PASSWORD_FILE")
+    password=${password#"$(printf '\357\273\277')"}
+    password=${password%"$(printf '\r')"}
+fi
 # The variable keeps the password off the command line.
 [ -z "$password" ] || [ -n "${ETCDCTL_USER:-}" ] || export ETCDCTL_USER="root:$password"
 exec etcdctl endpoint health
