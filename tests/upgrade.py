@@ -242,8 +242,10 @@ def upgrade_to_users() -> None:
     run(NEW, 2)
     until(lambda: call(2, "GET", "/kv/old", None, root)[0] == 200)
     assert call(0, "PUT", "/auth", {"enabled": False}, root)[0] == 200
-    refused = subprocess.run([*command(OLD, 3), f"--join=127.0.0.1:{PORTS[0]}"], capture_output=True, text=True, timeout=60, check=False)
-    assert "too old" in refused.stderr, refused
+    log = Path(HOME.name, "joiner.log")
+    with log.open("w") as file:
+        processes[3] = subprocess.Popen([*command(OLD, 3), f"--join=127.0.0.1:{PORTS[0]}"], stdout=file, stderr=file)
+    until(lambda: "too old" in log.read_text())
     print("the first user waits for the last upgrade; then the previous release refuses the data, and cannot join")
 
 
