@@ -14,7 +14,7 @@ use netbelt_protocols::kv::request::Denial;
 use netbelt_wire::node_id::NodeId;
 
 use super::credentials::{Authorization, Claim, Credential};
-use super::logins::Logins;
+use super::logins::{LastLogin, Logins};
 use super::refusal_log;
 use crate::http::exchange::request::header;
 use crate::http::grpc::status::{Code, Status, is_grpc};
@@ -40,6 +40,7 @@ pub(crate) struct Remote {
     pub(crate) client_key: Option<Arc<TrustedKey>>,
     /// Present if one of the operator's CAs has signed the caller's verified certificate.
     pub(crate) subject: Option<Subject>,
+    pub(crate) last_login: Arc<LastLogin>,
 }
 
 /// The holder of an operator's certificate.
@@ -111,7 +112,7 @@ pub(crate) fn identify<B>(request: &mut Request<B>, remote: &Remote, offer: Offe
     } else if is_login(path) {
         Claim::Proved(Caller::Anonymous)
     } else if let Some(header) = header {
-        claim_of(Authorization::parse(header).into_credential(), logins, false)
+        claim_of(header, remote, logins, false)
     } else {
         Claim::Proved(caller_of(remote, offer))
     };
@@ -128,8 +129,11 @@ fn credentials_in<B>(request: &Request<B>, has_etcd: bool) -> Option<&HeaderValu
     token.or_else(|| header(headers, &AUTHORIZATION))
 }
 
-fn claim_of(credential: Credential, logins: &Logins, replaces_key: bool) -> Claim {
-    logins.recognise(&credential, replaces_key).map_or(Claim::Unproved { credential, replaces_key }, Claim::Proved)
+fn claim_of(header: &HeaderValue, remote: &Remote, logins: &Logins, replaces_key: bool) -> Claim {
+    remote.last_login.recall(header.as_bytes(), logins, || {
+        let credential = Authorization::parse(header).into_credential();
+        logins.recognise(&credential, replaces_key).map_or(Claim::Unproved { credential, replaces_key }, Claim::Proved)
+    })
 }
 
 /// Returns the caller that an operator's certificate proves.
@@ -254,13 +258,12 @@ fn prove(
         let key = remote.client_key.clone().filter(|key| !key.removed.is_cancelled()).ok_or(Denial::NoLogin)?;
         return Ok((Some(key), Claim::Proved(Caller::Root)));
     };
-    let authorization = Authorization::parse(header);
-    match keyring.access(authorization.secret()) {
+    match keyring.access(Authorization::parse(header).secret()) {
         Some((key, Access::Full)) => Ok((Some(key), Claim::Proved(Caller::Root))),
         Some((key, Access::ReadOnly)) => Ok((Some(key), Claim::Proved(Caller::Reader))),
-        None => match (authorization.into_credential(), offer.logins) {
-            (Credential::Malformed, _) | (_, None) => Err(Denial::InvalidLogin),
-            (credential, Some(logins)) => Ok((None, claim_of(credential, logins, true))),
+        None => match offer.logins.map(|logins| claim_of(header, remote, logins, true)) {
+            None | Some(Claim::Unproved { credential: Credential::Malformed, .. }) => Err(Denial::InvalidLogin),
+            Some(claim) => Ok((None, claim)),
         },
     }
 }

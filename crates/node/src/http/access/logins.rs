@@ -2,8 +2,10 @@
 //!
 //! The copy is replaced before the machine's answers and changes are delivered. So it is at least as new as any data that a client gets.
 
+use std::fmt;
 use std::sync::Arc;
 
+use netbelt_os::lock::Mutex;
 use netbelt_protocols::kv::EncodedRequest;
 use netbelt_protocols::kv::caller::{Caller, Name, Proof};
 use netbelt_protocols::kv::request::Denial;
@@ -11,7 +13,7 @@ use netbelt_protocols::kv::rights::Need;
 use netbelt_protocols::kv::users::{User, Users};
 use tokio::sync::watch;
 
-use super::credentials::{Credential, mac};
+use super::credentials::{Claim, Credential, mac};
 use super::passwords::Passwords;
 
 #[derive(Debug, Default)]
@@ -150,6 +152,40 @@ impl Logins {
 
 fn logged_in(name: &Name, user: &User, replaces_key: bool) -> Caller {
     Caller::User(Arc::clone(name), Proof::Password { revision: user.password_revision, replaces_key })
+}
+
+/// The latest login of a connection, which spares its further requests the check of their header.
+#[derive(Debug, Default)]
+pub(crate) struct LastLogin(Mutex<Option<Checked>>);
+
+struct Checked {
+    header: Box<[u8]>,
+    /// The [epoch](Users::epoch) of the users that have accepted the header.
+    epoch: u64,
+    caller: Caller,
+}
+
+/// Omits the header.
+impl fmt::Debug for Checked {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.caller.fmt(f)
+    }
+}
+
+impl LastLogin {
+    /// Returns the claim that `check` finds in `header`.
+    pub(super) fn recall(&self, header: &[u8], logins: &Logins, check: impl FnOnce() -> Claim) -> Claim {
+        let epoch = logins.known.borrow().users.epoch();
+        let mut last = self.0.lock();
+        if let Some(last) = last.as_ref().filter(|last| last.epoch == epoch && *last.header == *header) {
+            return Claim::Proved(last.caller.clone());
+        }
+        let claim = check();
+        if let Claim::Proved(caller @ Caller::User(..)) = &claim {
+            *last = Some(Checked { header: header.into(), epoch, caller: caller.clone() });
+        }
+        claim
+    }
 }
 
 /// The caller of a stream, which is checked again before the stream sends anything.

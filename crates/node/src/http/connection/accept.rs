@@ -62,7 +62,14 @@ pub(super) async fn accept(
     let Terms { allows_http2, deadline, .. } = terms;
     if !timeout_at(deadline, stream.starts_with(&[TLS_HANDSHAKE])).await.ok()?.ok()? {
         let is_http2 = allows_http2 && timeout_at(deadline, stream.starts_with(HTTP2_PREFACE)).await.ok()?.ok()?;
-        let remote = Remote { ip, is_encrypted: false, certificate: None, client_key: None, subject: None };
+        let remote = Remote {
+            ip,
+            is_encrypted: false,
+            certificate: None,
+            client_key: None,
+            subject: None,
+            last_login: Arc::default(),
+        };
         return Some(Accepted { stream: Either::Left(stream), remote, is_http2 });
     }
     stream.set_encrypted();
@@ -123,7 +130,7 @@ async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, t
         let common_name = x509::common_name(leaf).and_then(|name| name_of(name.as_bytes()));
         if certifier.is_for_peers() { Subject::Peer } else { Subject::Client { common_name } }
     });
-    let remote = Remote { ip, is_encrypted: true, certificate, client_key, subject };
+    let remote = Remote { ip, is_encrypted: true, certificate, client_key, subject, last_login: Arc::default() };
     if let Some(certifier) = certifier {
         socket.tether.tie_to_authorities(certifier.distrusted);
     }

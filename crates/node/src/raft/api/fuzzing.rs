@@ -111,8 +111,14 @@ fn check_access(request: &Request<&[u8]>, keyring: &Keyring) {
         assert!(request.headers().get_all("sec-fetch-site").iter().all(|site| site != "cross-site"));
         assert!(request.headers().get_all(ORIGIN).iter().all(|origin| origin.as_bytes().starts_with(b"http")));
     }
-    let remote =
-        Remote { ip: [127, 0, 0, 1].into(), is_encrypted: true, certificate: None, client_key: None, subject: None };
+    let remote = Remote {
+        ip: [127, 0, 0, 1].into(),
+        is_encrypted: true,
+        certificate: None,
+        client_key: None,
+        subject: None,
+        last_login: Default::default(),
+    };
     let offer = Offer { has_etcd: false, logins: None };
     if gate::admit(&mut request.clone(), &remote, keyring, offer).is_ok() && request.method() != Method::OPTIONS {
         let is_probe = ["/health", "/livez", "/readyz"].iter().any(|path| request.uri().path().starts_with(path));

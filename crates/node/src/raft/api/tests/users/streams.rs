@@ -1,6 +1,7 @@
 //! Streams and connections that last longer than a permission.
 
 use hyper::Method;
+use netbelt_client::http::connection::Client;
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
@@ -71,4 +72,25 @@ async fn connection_survives_a_refusal_that_precedes_the_body() {
     stream.socket.write_all(b"{}GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
     let responses = stream.until(&["200 OK"]).await;
     assert!(responses.starts_with("HTTP/1.1 40") && responses.contains("200 OK"), "{responses}");
+}
+
+#[tokio::test]
+async fn connection_checks_its_token_again_after_a_change_of_users() {
+    let node = node_with_users(&["app/"]).await;
+    let login =
+        Attempt::etcd("auth/authenticate", &json!({ "name": "app", "password": "app" })).administer(&node).await;
+    let token = login["token"].as_str().unwrap();
+    let mut client = Client::connect(&node.addr.to_string(), "raft-node", None).await.unwrap();
+    let mut status = async |token: &str| {
+        let headers = [("authorization", token.to_owned())];
+        client.ask(Method::POST, "/v3/lease/grant", r#"{"TTL":60}"#.into(), &headers, TIMEOUT).await.unwrap().status
+    };
+    assert_eq!(
+        [status(token).await, status(&token.replace("user.", "user.A")).await, status(token).await],
+        [200, 401, 200]
+    );
+    for step in ["auth/disable", "auth/enable"] {
+        Attempt::etcd(step, &json!({})).administer(&node).await;
+    }
+    assert_eq!(status(token).await, 401);
 }
