@@ -10,7 +10,7 @@ use netbelt_client::{Client, CredentialsError, Error, Login};
 #[command(about = None, long_about = None)]
 pub(super) struct LoginOptions {
     /// Log in with this file from raft-ctl user add, and not with the key's token. Or set NETBELT_USER and NETBELT_PASSWORD
-    #[arg(long, env = "NETBELT_CREDENTIALS", value_name = "FILE", hide_env_values = true)]
+    #[arg(long, env = "NETBELT_CREDENTIALS", value_name = "FILE", hide_env_values = true, hide_short_help = true)]
     credentials: Option<OsString>,
 }
 

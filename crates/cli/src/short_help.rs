@@ -15,7 +15,7 @@ const USUAL_OPTIONS: [(&str, &str); 21] = [
     ("netsim dht", "nodes lookups dead churn seeds seed script trace"),
     ("netsim raft", "seeds seed nodes faults until script trace"),
     ("netsim replica", "seeds seed nodes faults rule replication script trace"),
-    ("raft-ctl", "nodes key-file credentials"),
+    ("raft-ctl", "nodes key-file"),
     ("raft-ctl lock", "no-wait wait ttl show value nodes"),
     ("raft-node", "id listen peer join data-dir key-file"),
     ("replica-node", "id listen peer rule data-dir key-file"),
