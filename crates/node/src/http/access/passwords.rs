@@ -1,4 +1,4 @@
-//! Hashes and verifies passwords with bcrypt. That takes about 60 ms, so it runs beside the node's thread, one login at a time.
+//! Hashes and verifies passwords with bcrypt. That takes about 0.1 s, so it runs beside the node's thread, one login at a time.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 pub(crate) const MAX_PASSWORD_BYTES: usize = 72;
 /// etcd's default.
 const COST: u32 = 10;
-/// The number of passwords that wait or are in work. The last one waits for about eight seconds.
+/// The number of passwords that wait or are in work. The last one waits for about 13 s.
 const MAX_QUEUED: usize = 128;
 
 /// The queue is full, or no thread can start.
