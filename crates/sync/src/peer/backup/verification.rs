@@ -34,14 +34,14 @@ pub(in crate::peer) fn check(
         // If the system refuses a thread, this one works, and shows no progress.
         let thread = Builder::new().name("verify".to_owned()).spawn_scoped(scope, move || drop(sender.send(work())));
         let all = amount_of_head(reader);
+        progress(all);
         let findings = loop {
-            progress(Amount {
-                files: all.files.saturating_sub(done.files.load(Ordering::Relaxed)),
-                bytes: all.bytes.saturating_sub(done.bytes.load(Ordering::Relaxed)),
-            });
             match receiver.recv_timeout(PROGRESS_INTERVAL) {
                 Ok(findings) => break findings?,
-                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Timeout) => progress(Amount {
+                    files: all.files.saturating_sub(done.files.load(Ordering::Relaxed)),
+                    bytes: all.bytes.saturating_sub(done.bytes.load(Ordering::Relaxed)),
+                }),
                 Err(RecvTimeoutError::Disconnected) if thread.is_err() => break work()?,
                 Err(RecvTimeoutError::Disconnected) => return Err(io::Error::other("a thread has failed")),
             }
