@@ -125,7 +125,7 @@ pub(crate) fn identify<B>(request: &mut Request<B>, remote: &Remote, offer: Offe
 
 fn credentials_in<B>(request: &Request<B>, has_etcd: bool) -> Option<&HeaderValue> {
     let headers = request.headers();
-    let token = header(headers, &TOKEN).filter(|_| has_etcd && is_etcd_path(request.uri().path()));
+    let token = if has_etcd && is_etcd_path(request.uri().path()) { header(headers, &TOKEN) } else { None };
     token.or_else(|| header(headers, &AUTHORIZATION))
 }
 

@@ -98,10 +98,8 @@ impl StoreApi {
             }
             // A member that is down may return with an older release.
             let version = || {
-                members
-                    .versions()
-                    .remove(id)
-                    .filter(|_| members.links().states().get(id).is_some_and(|link| link.is_up))
+                let is_up = members.links().states().get(id).is_some_and(|link| link.is_up);
+                if is_up { members.versions().remove(id) } else { None }
             };
             while version().is_none() && Instant::now() < end {
                 tokio::time::sleep(PAUSE).await;

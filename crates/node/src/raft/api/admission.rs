@@ -46,7 +46,9 @@ pub(super) async fn answer(node: &RaftApi<impl Served>, request: Request<Incomin
     let dialled = parse_header::<String>(headers, &HOST);
     let users_epoch = parse_header(headers, &USERS);
     let mut reply = accept(request);
-    if let Some(epoch) = users_epoch.filter(|_| reply.status() == StatusCode::SWITCHING_PROTOCOLS) {
+    if let Some(epoch) = users_epoch
+        && reply.status() == StatusCode::SWITCHING_PROTOCOLS
+    {
         node.info.logins.await_epoch(epoch);
     }
     members.beginning().introduce(reply.headers_mut());

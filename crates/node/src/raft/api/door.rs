@@ -98,7 +98,9 @@ impl StoreApi {
             return refusal;
         }
         let log = |why: &str| from.inspect(|from| refusal_log::log(None, from.0, why));
-        if let Some(keyring) = self.info.settings.keyring.as_ref().filter(|_| !self.info.logins.are_enabled()) {
+        if let Some(keyring) = &self.info.settings.keyring
+            && !self.info.logins.are_enabled()
+        {
             let why = if self.info.logins.users().have_existed() {
                 "users are disabled, so only the key's token is valid. Run raft-ctl user enable with the key".to_owned()
             } else {

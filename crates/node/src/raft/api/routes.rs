@@ -195,10 +195,13 @@ fn while_logged_in(reply: Reply, pass: Pass) -> Reply {
         tokio::spawn(async move {
             loop {
                 let part = tokio::select! {
-                    part = events.recv() => part.filter(|_| pass.permits(Need::Login).is_ok()),
+                    part = events.recv() => part,
                     () = parts.closed() => None,
                 };
                 let Some(part) = part else { return };
+                if pass.permits(Need::Login).is_err() {
+                    return;
+                }
                 let _ = parts.send(part).await; // the next round notices that the client has left
             }
         });

@@ -168,7 +168,8 @@ impl StoreApi {
     /// Executes a request that is stale, or that may take much time or memory.
     async fn execute_with_care(&self, request: Request, scans: Vec<Span>, call: Call<'_>) -> Result<Reply, Refusal> {
         let Call { caller, session, timeout, stale } = call;
-        if let Err(why) = request.validate(session.as_ref().filter(|_| !request.is_read())) {
+        let logged_session = if request.is_read() { None } else { session.as_ref() };
+        if let Err(why) = request.validate(logged_session) {
             return Ok(self.invalid(why));
         }
         if stale {
