@@ -26,10 +26,8 @@ use crate::reply::BrokenOff;
 const WATCH_TURNS: usize = 32;
 /// Time limit for one round of sending events to watchers. A round can be slow if it must search many changes for matching keys.
 const WATCH_SLICE: Duration = Duration::from_micros(500);
-/// Interval at which a node checks whether watchers with a full channel can accept more events.
-const WATCH_PAUSE: Duration = Duration::from_millis(20);
 /// Interval at which a node checks which watchers need a keep-alive message.
-const WATCH_REVIEW: Duration = Duration::from_secs(2);
+pub(super) const WATCH_REVIEW: Duration = Duration::from_secs(2);
 /// The id of the only watcher on a stream.
 const ONLY: i64 = 0;
 
@@ -58,12 +56,17 @@ pub(super) struct Watcher {
     stall_start: Option<Instant>,
 }
 
+/// A watcher whose channel was full at its turn. It gets no further turn until [`Hub::unblock`] is called.
+#[derive(Debug)]
+pub(super) struct Blocked {
+    pub(super) id: u64,
+    pub(super) parts: mpsc::Sender<Result<Bytes, BrokenOff>>,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Shared {
     pages: Pages,
-    /// The watchers whose channel was full at their last turn.
-    blocked: Vec<u64>,
-    last_stall_check: Option<Instant>,
+    blocked: Vec<Blocked>,
     last_keep_alive_check: Option<Instant>,
     is_stopped: bool,
 }
@@ -97,28 +100,24 @@ impl Hub<Watcher> {
         Some(())
     }
 
-    /// Queues the watchers that have space again, have stalled for too long, have disconnected or need a keep-alive. Returns the time until
-    /// the next review.
-    pub(super) fn review(&mut self, now: Instant) -> Duration {
-        let passed = |since: Option<Instant>, time| since.is_none_or(|since| now - since >= time);
-        if passed(self.shared.last_stall_check, WATCH_PAUSE) {
-            self.shared.last_stall_check = Some(now);
-            for id in mem::take(&mut self.shared.blocked) {
-                let Some(Watcher { connection: Connection { parts, .. }, stall_start, .. }) = self.stream(id) else {
-                    continue;
-                };
-                if parts.capacity() == 0 && !parts.is_closed() && !passed(*stall_start, CLIENT_STALL) {
-                    self.shared.blocked.push(id);
-                } else {
-                    self.release(id);
-                }
-            }
+    pub(super) fn take_blocked(&mut self) -> Vec<Blocked> {
+        mem::take(&mut self.shared.blocked)
+    }
+
+    /// Queues a blocked watcher, unless its stream has ended meanwhile.
+    pub(super) fn unblock(&mut self, id: u64) {
+        if self.stream(id).is_some() {
+            self.release(id);
         }
+    }
+
+    /// Queues the idle watchers that have disconnected or need a keep-alive.
+    pub(super) fn review(&mut self, now: Instant) {
+        let passed = |since: Option<Instant>, time| since.is_none_or(|since| now - since >= time);
         if passed(self.shared.last_keep_alive_check, WATCH_REVIEW) {
             self.shared.last_keep_alive_check = Some(now);
             self.queue(|watcher| passed(watcher.last_send, WATCH_KEEP_ALIVE) || watcher.connection.parts.is_closed());
         }
-        if self.shared.blocked.is_empty() { WATCH_REVIEW } else { WATCH_PAUSE }
     }
 
     /// Queues the idle watchers that are due, at the scanned version.
@@ -222,7 +221,7 @@ impl Watcher {
         }
         if self.connection.parts.capacity() == 0 {
             if now - *self.stall_start.get_or_insert(now) < CLIENT_STALL {
-                turn.shared.blocked.push(self.id);
+                turn.shared.blocked.push(Blocked { id: self.id, parts: self.connection.parts.clone() });
                 return Served::Holds(0);
             }
             self.connection.abort.cancel();
@@ -453,9 +452,10 @@ mod tests {
         let (mut active, _) = join(&mut hub, "", 0, 0);
         let received = run_until_idle(&mut hub, &mut [&mut active], &all, 100);
         assert_eq!(ids(&received[0]).len(), 101);
-        assert_eq!((stalled.len(), hub.shared.blocked.clone(), abort.is_cancelled()), (1, vec![1], false));
-        let late = Instant::now() + CLIENT_STALL + WATCH_PAUSE;
-        hub.review(late);
+        let blocked: Vec<_> = hub.take_blocked().iter().map(|blocked| blocked.id).collect();
+        assert_eq!((stalled.len(), blocked, abort.is_cancelled()), (1, vec![1], false));
+        let late = Instant::now() + CLIENT_STALL;
+        hub.unblock(1);
         hub.round(all.store(), 100, late);
         assert!(abort.is_cancelled() && hub.streams().count() == 1);
     }
@@ -507,7 +507,7 @@ mod tests {
         hub.round(state.store(), 3, Instant::now());
         set(&mut state, &["b"]);
         assert_eq!(receiver.try_recv().unwrap().unwrap(), "id: 0\n\n");
-        hub.review(Instant::now());
+        hub.unblock(1);
         assert_eq!(ids(&run_until_idle(&mut hub, &mut [&mut receiver], &state, 4)[0]), ["1", "2"]);
         set(&mut state, &["b"]);
         assert_eq!(state.store().changes().trimmed_memory(), 0);

@@ -1,5 +1,5 @@
-//! Limits the share of the node's time that server-sent events take. Above it, changes wait and are sent in batches, so watchers may fall
-//! behind, but writes do not.
+//! Limits the share of the node's time that server-sent events take while writes keep arriving. Above it, changes wait and are sent in
+//! batches, so watchers may fall behind, but writes do not.
 
 use std::time::Duration;
 
@@ -13,6 +13,38 @@ const WATCH_BURST: Duration = Duration::from_millis(5);
 /// Maximum deficit of the time budget for sending events. The deficit can only get this large if the process is suspended while it sends.
 /// Without this limit, the node would pause its sending for too long after such a suspension.
 const WATCH_DEBT: Duration = Duration::from_millis(50);
+
+/// Writes that are further apart than this need no protection, because the rounds of the watchers delay each by about a millisecond.
+const WRITE_GAP: Duration = Duration::from_millis(25);
+
+/// Detects a series of writes from the versions that the node publishes.
+#[derive(Debug)]
+pub(super) struct WriteSeries {
+    version: u64,
+    /// When `version` was first seen.
+    seen_at: Instant,
+    ends_at: Instant,
+}
+
+impl WriteSeries {
+    pub(super) const fn new(version: u64, now: Instant) -> Self {
+        Self { version, seen_at: now, ends_at: now }
+    }
+
+    /// Records the latest `version`, and returns true while writes arrive less than [`WRITE_GAP`] apart.
+    pub(super) fn continues(&mut self, version: u64, now: Instant) -> bool {
+        if version > self.version {
+            // The caller misses versions while it pauses, so the mean gap counts.
+            let writes = u32::try_from(version - self.version).unwrap_or(u32::MAX);
+            if (now - self.seen_at) / writes < WRITE_GAP {
+                self.ends_at = now + WRITE_GAP;
+            }
+            self.version = version;
+            self.seen_at = now;
+        }
+        now < self.ends_at
+    }
+}
 
 /// Measures the time available to this thread: the elapsed time minus the time spent waiting for a processor.
 pub(super) struct Clock {
@@ -53,6 +85,17 @@ impl TimeBudget {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_frequent_writes_are_a_series() {
+        let start = Instant::now();
+        let mut series = WriteSeries::new(7, start);
+        let mut at = |millis, version| series.continues(version, start + Duration::from_millis(millis));
+        assert!(!at(1000, 8) && !at(1001, 8) && !at(1100, 9), "single writes");
+        assert!(at(1110, 10) && at(1130, 10), "a writer that waits 10 ms for each response");
+        assert!(at(1510, 50), "the same writer after a pause of the watchers");
+        assert!(!at(1535, 50), "the writer has stopped");
+    }
 
     #[test]
     fn watchers_get_limited_share_of_cpu_time() {

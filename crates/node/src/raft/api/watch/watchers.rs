@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use netbelt_protocols::kv::StoreNode;
 use netbelt_protocols::kv::holds::Hold;
-use netbelt_wire::defaults::MAX_WATCHERS;
+use netbelt_wire::defaults::{CLIENT_STALL, MAX_WATCHERS};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::pages::Filter;
-use super::stream::{Connection, Watcher};
-use super::time_budget::{Clock, TimeBudget};
+use super::stream::{Blocked, Connection, WATCH_REVIEW, Watcher};
+use super::time_budget::{Clock, TimeBudget, WriteSeries};
 use crate::http::access::logins::Pass;
 use crate::http::connection::hangup::{StreamSlot, TimeSpent};
 use crate::http::exchange::events;
@@ -92,16 +92,31 @@ impl Watchers {
     }
 }
 
-/// Runs the engine within its share of the time, until the machine stops.
+/// Runs the engine until the machine stops. During a series of writes, it keeps within its share of the time.
 async fn follow(mut follower: Follower<Watcher>, spent: TimeSpent) {
     let clock = Clock::start();
     let mut budget = TimeBudget::default();
+    let mut writes = WriteSeries::new(*follower.published.borrow(), Instant::now());
     loop {
-        let until_review = follower.engine.hub().review(Instant::now());
-        let Ok(took) = follower.step(sleep(until_review)).await else { return };
-        // The watchers' connection tasks were woken before this task, so `spent` already includes the time that they took to send.
-        if let Some(pause) = budget.charge(took + spent.take(), clock.read()) {
+        follower.engine.hub().review(Instant::now());
+        let Ok(took) = follower.step(sleep(WATCH_REVIEW)).await else { return };
+        let blocked = follower.engine.hub().take_blocked();
+        for blocked in blocked {
+            tokio::spawn(release_later(Arc::clone(&follower.engine), blocked));
+        }
+        // The connections on this thread were woken before this task, so `spent` includes their sending. Other threads add theirs later.
+        let took = took + spent.take();
+        let version = *follower.published.borrow();
+        if !writes.continues(version, Instant::now()) {
+            tokio::task::yield_now().await; // lets the runtime poll the sockets
+        } else if let Some(pause) = budget.charge(took, clock.read()) {
             sleep(pause).await;
         }
     }
+}
+
+/// Gives a watcher its next turn when its connection has taken the page, has closed, or has stalled for too long.
+async fn release_later(engine: Arc<Engine<Watcher>>, Blocked { id, parts }: Blocked) {
+    drop(timeout(CLIENT_STALL, parts.reserve()).await);
+    engine.with_hub(|hub| hub.unblock(id));
 }
