@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use clap::ValueEnum;
+use netbelt_base::workers::FILES_PER_WORKER;
 use netbelt_base::address::{ResolveError, resolve};
 use netbelt_base::tcp::ConnectError;
 use netbelt_base::{escape, unix};
@@ -20,7 +21,6 @@ use tokio::net::TcpStream;
 
 use crate::probe::failure_within;
 use crate::route::Route;
-use crate::workers::FILES_PER_WORKER;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Remote {

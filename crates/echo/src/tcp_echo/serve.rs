@@ -7,6 +7,7 @@ use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 
 use clap::builder::ArgPredicate;
+use netbelt_base::workers::{FILES_PER_WORKER, Workers};
 use netbelt_base::helpers::counted;
 use netbelt_base::tcp::{self, ConnectError};
 use netbelt_base::{address, unix};
@@ -28,7 +29,6 @@ use super::faults::Faults;
 use crate::relay::{self, Target};
 use crate::route::Listener;
 use crate::server::{self, Answers, End, Event, Extras, Server};
-use crate::workers::{FILES_PER_WORKER, Workers};
 
 /// Time for writing the last data of `--out` after the connections have ended.
 const LAST_WRITE: Duration = Duration::from_secs(2);

@@ -2,19 +2,21 @@
 //! threads.
 
 use std::io;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 
-use netbelt_base::threads;
 use tokio::net::TcpStream;
 use tokio::runtime::{Handle, Runtime};
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::{tcp, threads};
 
 /// A runtime has descriptors for epoll, its waker and signal handling.
-pub(crate) const FILES_PER_WORKER: usize = 4;
+pub const FILES_PER_WORKER: usize = 4;
 
-/// A set of worker threads with one runtime each. The thread that creates the set is the first worker.
+/// A set of worker threads with one runtime each. Dropping it stops the threads, without waiting for them.
 #[derive(Debug)]
 pub struct Workers {
     all: Vec<Worker>,
@@ -31,15 +33,25 @@ struct Worker {
 #[derive(Debug)]
 struct WorkerThread {
     runtime: Handle,
-    stop: CancellationToken,
+    stop: DropGuard,
     thread: JoinHandle<()>,
+}
+
+impl Worker {
+    fn start(name: &str, number: usize) -> io::Result<Self> {
+        let stop = CancellationToken::new();
+        let stopped = stop.clone();
+        let run = move |runtime: &Runtime| runtime.block_on(stopped.cancelled());
+        let (runtime, thread) = threads::with_runtime(&format!("{name}-{number}"), run)?;
+        Ok(Self { load: Arc::default(), remote: Some(WorkerThread { runtime, stop: stop.drop_guard(), thread }) })
+    }
 }
 
 impl Workers {
     /// Returns how many sockets the limit of open files allows beside the workers' `files`: at least a quarter of the rest.
-    pub(crate) fn most_sockets(files: usize) -> usize {
+    pub fn most_sockets(files: usize) -> usize {
         let limit = usize::try_from(netbelt_os::files::current_limit()).unwrap_or(usize::MAX);
-        netbelt_base::tcp::most_connections(usize::MAX).saturating_sub(files).max(limit.saturating_sub(files) / 4)
+        tcp::most_connections(usize::MAX).saturating_sub(files).max(limit.saturating_sub(files) / 4)
     }
 
     /// Creates `count` workers. The first worker uses the current runtime, and the others get new threads named after `name`.
@@ -47,15 +59,17 @@ impl Workers {
     /// # Errors
     /// Fails if a thread or its runtime cannot be created.
     pub fn start(name: &str, count: usize) -> io::Result<Self> {
-        let mut workers = vec![Worker { load: Arc::default(), remote: None }];
+        let mut all = vec![Worker { load: Arc::default(), remote: None }];
         for number in 1..count {
-            let stop = CancellationToken::new();
-            let stopped = stop.clone();
-            let run = move |runtime: &Runtime| runtime.block_on(stopped.cancelled());
-            let (handle, thread) = threads::with_runtime(&format!("{name}-{number}"), run)?;
-            workers.push(Worker { load: Arc::default(), remote: Some(WorkerThread { runtime: handle, stop, thread }) });
+            all.push(Worker::start(name, number)?);
         }
-        Ok(Self { all: workers, last: AtomicUsize::new(0) })
+        Ok(Self { all, last: AtomicUsize::new(0) })
+    }
+
+    /// Like [`Self::start`], but each worker gets a new thread, and the current runtime gets no tasks.
+    pub fn start_apart(name: &str, count: NonZeroUsize) -> io::Result<Self> {
+        let all = (1..=count.get()).map(|number| Worker::start(name, number)).collect::<io::Result<_>>()?;
+        Ok(Self { all, last: AtomicUsize::new(0) })
     }
 
     /// Returns the number of running tasks on all workers.
@@ -108,10 +122,10 @@ impl Workers {
         Self::spawn_on(worker, async move { serve(stream.and_then(TcpStream::from_std)).await });
     }
 
-    /// Stops the worker threads and cancels their remaining tasks.
+    /// Stops the worker threads, and waits until they have cancelled their remaining tasks.
     pub fn end(self) {
         for remote in self.all.into_iter().filter_map(|worker| worker.remote) {
-            remote.stop.cancel();
+            drop(remote.stop);
             drop(remote.thread.join()); // the panic hook has already reported any panic
         }
     }
