@@ -9,7 +9,7 @@ use netbelt_cli::helpers::{bind_failure, resolve};
 use netbelt_cli::{Failure, Kind, OrFail, args, origin, ready};
 use netbelt_node::identity::data_dir::{DataDirError, Fresh};
 use netbelt_node::net::setting_names::SettingNames;
-use netbelt_node::runtime::{Error, Site};
+use netbelt_node::runtime::{Error, Site, Threads};
 use netbelt_wire::node_id::NodeId;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -140,6 +140,7 @@ pub(super) fn new_site(
         peers_have_no_data: false,
         may_cut: false,
         busy_poll: Duration::ZERO,
+        threads: Threads::ONE,
         keyring: None,
         certificates: None,
         names: SettingNames { join: origin::name("--join", "JOIN"), ..SettingNames::OPTIONS },
@@ -163,6 +164,13 @@ pub(super) fn missing_id(reason: &str) -> Failure {
 pub(super) fn max_data(text: &str) -> Result<u64, String> {
     let size = args::size(text)? as u64;
     if size >= 64 << 10 { Ok(size) } else { Err("the limit must be at least 64KiB".to_owned()) }
+}
+
+/// Parses `--workers`.
+pub(super) fn workers(text: &str) -> Result<usize, String> {
+    const MAX_WORKERS: usize = 64;
+    let count = args::at_least_one(text)?;
+    if count <= MAX_WORKERS { Ok(count) } else { Err(format!("a node can use at most {MAX_WORKERS} threads")) }
 }
 
 /// Adds the exit code and the remedy. The tools handle `OtherMembers` themselves.

@@ -6,7 +6,7 @@ use netbelt_base::address::LOOK_UP_TIMEOUT;
 use netbelt_cli::helpers::resolve;
 use netbelt_cli::{Failure, Kind, OrFail, Tool, origin};
 use netbelt_node::net::advertise::ServerAddress;
-use netbelt_node::runtime::Site;
+use netbelt_node::runtime::{Site, Threads};
 use netbelt_node::runtime::reach::out_of_reach;
 use netbelt_udp::socket::own_addresses;
 use netbelt_wire::defaults::CONNECT_TIMEOUT;
@@ -33,7 +33,8 @@ impl Args {
         };
         let site = listen.site((self.id, self.data_dir()), "PEER_IDS", stop, refuse_exposed).await?;
         let Self { moved, peers_have_no_data, busy_poll, .. } = *self;
-        Ok(Site { moved, peers_have_no_data, busy_poll, may_cut: self.cut, ..site })
+        let threads = Threads::of_store(self.workers);
+        Ok(Site { moved, peers_have_no_data, busy_poll, threads, may_cut: self.cut, ..site })
     }
 
     /// Returns the address that peers use to reach this node. `--advertise` has priority, and the default is the listen address `addr`. If

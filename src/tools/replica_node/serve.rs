@@ -8,7 +8,7 @@ use netbelt_client::Client;
 use netbelt_client::tls::Keyring;
 use netbelt_node::replica::start;
 use netbelt_node::replica::start::{ChangeError, Config, Print};
-use netbelt_node::runtime::{Error, Site};
+use netbelt_node::runtime::{Error, Site, Threads};
 use netbelt_protocols::replica::Scaling;
 
 use super::args::{Args, NAME, config_failure};
@@ -41,7 +41,8 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let Args { moved, peers_have_no_data, busy_poll, change_settings, .. } = args;
     let site = listen.site((args.id, args.data_dir()), "PEERS", &stop, refuse_exposed).await?;
     let addr = site.addr;
-    let mut site = Site { moved, peers_have_no_data, busy_poll, may_cut: args.cut, ..site };
+    let threads = Threads::of_store(args.workers);
+    let mut site = Site { moved, peers_have_no_data, busy_poll, threads, may_cut: args.cut, ..site };
     site.given_addrs.extend(args.advertise.clone());
     args.security.apply(&mut site)?;
     alone::check_member(&args, site.keyring.clone()).await?;

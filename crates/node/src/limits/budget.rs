@@ -18,6 +18,8 @@ const MAX_HISTORY: u64 = 512 << 20;
 const MIN_IN_FLIGHT: u64 = 1 << 20;
 /// One connection is allowed for each such amount of memory. A busy connection takes about a quarter of it.
 const PER_CONNECTION: u64 = 256 << 10;
+/// By default, a node starts at most one thread for clients for each such amount of memory.
+const PER_THREAD: u64 = 256 << 20;
 
 /// The size of a volume for each byte of data. It also holds the history and the log, a second snapshot, and the reserve for a third.
 pub(crate) const VOLUME_PER_BYTE: u64 = 10;
@@ -115,6 +117,11 @@ impl Budget {
     /// The number of concurrent requests whose replies can have 100,000 items, which take 24 MiB.
     pub(crate) fn wide_requests(self) -> usize {
         saturated(self.0 >> 28).clamp(1, 64)
+    }
+
+    /// The number of further threads for clients. Each can hold a large message that is not counted yet.
+    pub(crate) fn threads(self) -> usize {
+        saturated(self.0 / PER_THREAD)
     }
 
     pub(crate) fn connections(self) -> usize {

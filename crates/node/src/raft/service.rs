@@ -21,6 +21,7 @@ use tokio::sync::OnceCell;
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use crate::runtime::Threads;
 use crate::net::advertise::ServerAddress;
 use crate::net::peer_addrs::is_addr;
 use crate::net::setting_names::SettingNames;
@@ -202,6 +203,7 @@ impl<S: JsonMachine> Service<S> {
             peers_have_no_data: false,
             may_cut: false,
             busy_poll: Duration::ZERO,
+            threads: Threads::ONE,
             keyring: keyring.clone(),
             certificates: None,
             names: NAMES,

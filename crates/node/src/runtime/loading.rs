@@ -17,6 +17,7 @@ use crate::http::access::logins::Logins;
 use crate::http::access::port::Port;
 use crate::http::connection::server;
 use crate::http::connection::server::AsyncHandler;
+use crate::http::connection::spread::{Spread, Threads};
 use crate::http::monitoring::loading;
 use crate::peering::upgrade;
 use crate::reply::Reply;
@@ -69,7 +70,8 @@ pub(crate) fn serve_during<T>(site: &Site, handler: Loading, load: impl FnOnce()
                 };
                 let ports = ports.into_iter().map(register).collect::<io::Result<_>>()?;
                 let listener = TcpListener::from_std(listener)?;
-                let server = tokio::spawn(server::serve_with(listener, ports, handler, credentials, loaded.clone()));
+                let spread = Spread::new(Threads::ONE);
+                let server = tokio::spawn(server::serve_with(listener, ports, handler, credentials, spread, loaded.clone()));
                 loaded.cancelled().await;
                 drop(tokio::time::timeout(DRAIN, server).await);
             }

@@ -12,3 +12,5 @@ pub(crate) mod waiting;
 
 pub use error::Error;
 pub use site::{Node, Site};
+
+pub use crate::http::connection::spread::Threads;

@@ -20,6 +20,7 @@ use crate::disk;
 use crate::http::access::port::Port;
 use crate::http::connection::server;
 use crate::http::connection::server::{AsyncHandler, Credentials};
+use crate::http::connection::spread::{Spread, Threads};
 use crate::identity::boot_history::BootHistory;
 use crate::identity::data_dir::{Claim, DataDir};
 use crate::identity::known_peers::KnownPeers;
@@ -59,6 +60,7 @@ pub struct Site {
     /// Serve `POST /cut`.
     pub may_cut: bool,
     pub busy_poll: Duration,
+    pub threads: Threads,
     pub keyring: Option<Arc<Keyring>>,
     /// The operator's certificates at `listener`: for clients beside the keys, or for peers instead of keys.
     pub certificates: Option<Arc<Certificates>>,
@@ -164,8 +166,11 @@ impl Site {
         F: FnMut(P::Event),
     {
         let credentials = self.credentials();
-        let server = tokio::spawn(server::serve_with(self.listener, self.ports, api, credentials, self.stop.clone()));
-        let held = (tasks.ended.clone().drop_guard(), self.stop.clone().drop_guard());
+        let spread = Spread::new(self.threads);
+        let serving = server::serve_with(self.listener, self.ports, api, credentials, Arc::clone(&spread), self.stop.clone());
+        let server = tokio::spawn(serving);
+        // The threads outlast the server, because a closed connection can leave a task behind that needs the machine.
+        let held = (tasks.ended.clone().drop_guard(), self.stop.clone().drop_guard(), spread);
         async move {
             let _held = held;
             shutdown::run(driver, server, self.stop, tasks.freeze, on_stop, halt).await?;

@@ -121,6 +121,7 @@ pub(super) const TABLE: &[Row] = &[
         ],
         "",
     ),
+    value("workers", ["N", "", "Number of threads that serve clients, with the default of raft-node"], ""),
     switch("moved", "Accept a data directory that was moved, as raft-node does", ""),
     switch("peers-have-no-data", "Start a new cluster without unreachable members, as raft-node does", ""),
     value("server-name", ["HOSTS", "", "Further names of this node for the header Host, as in raft-node"], ""),

@@ -11,7 +11,7 @@ use netbelt_node::net::advertise::ServerAddress;
 use netbelt_node::net::setting_names::SettingNames;
 use netbelt_node::raft::start;
 use netbelt_node::raft::start::{Config, Notice};
-use netbelt_node::runtime::Site;
+use netbelt_node::runtime::{Site, Threads};
 use netbelt_wire::defaults::{ELECTION_TIMEOUT, HEARTBEAT, SNAPSHOT_EVERY};
 use netbelt_wire::node_id::NodeId;
 use tokio::sync::Notify;
@@ -137,6 +137,8 @@ async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Sit
     let max_data = quota(settings)?;
     let max_history = settings.given("max-history").map(node::max_data).transpose();
     let max_history = max_history.map_err(|why| settings.invalid("max-history", why))?;
+    let workers = settings.given("workers").map(node::workers).transpose();
+    let workers = workers.map_err(|why| settings.invalid("workers", why))?;
     let moved = settings.switch("moved")?;
     let peers_have_no_data = settings.switch("peers-have-no-data")?;
     let root_password = root_password::read(settings)?;
@@ -155,6 +157,7 @@ async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Sit
         is_etcd: true,
         peers_have_no_data,
         busy_poll: BUSY_POLL,
+        threads: Threads::of_store(workers),
         names: NAMES,
         ..new_site(PROGRAM, (members.id, data_dir), (own.listener, addr), stop)
     };

@@ -28,7 +28,7 @@ const BITNAMI_DEFAULTS: [(&str, &str); 3] = [
 /// Bitnami's image reads this file without any flag.
 const BITNAMI_FILE: &str = "/opt/bitnami/etcd/conf/etcd.yaml";
 /// The starts of our own settings and of Bitnami's. A configuration file replaces all others.
-const NOT_OF_ETCD: &str = "max-history moved peers-have-no-data server-name root-password start-from-snapshot disaster-recovery conf-file cfg-";
+const NOT_OF_ETCD: &str = "max-history workers moved peers-have-no-data server-name root-password start-from-snapshot disaster-recovery conf-file cfg-";
 
 const NOTES: &str = "Examples:\n  \
     netbelt etcd --data-dir data\n  \

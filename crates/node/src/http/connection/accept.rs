@@ -27,6 +27,9 @@ pub(crate) const TLS_HANDSHAKE: u8 = 22;
 /// The start of HTTP/2 without TLS (RFC 9113 §3.4).
 const HTTP2_PREFACE: &[u8; 4] = b"PRI ";
 
+/// The start of a peer's request without TLS.
+const PEER_REQUEST: &[u8; 9] = b"GET /peer";
+
 static HANDSHAKES: Handshakes = Handshakes::new();
 
 /// How the server admits one connection.
@@ -43,6 +46,26 @@ pub(crate) struct Accepted {
     pub(crate) stream: ServerStream,
     pub(crate) remote: Remote,
     pub(crate) is_http2: bool,
+    /// True if the TLS handshake has the signs of a peer.
+    has_greeted_as_peer: bool,
+}
+
+impl Accepted {
+    pub(super) fn socket(&mut self) -> &mut HangupAware {
+        match &mut self.stream {
+            Either::Left(socket) => socket,
+            Either::Right(encrypted) => encrypted.get_mut().0,
+        }
+    }
+
+    /// Returns true if the caller claims to be a peer. Returns `None` if its first request does not begin by `deadline`.
+    pub(super) async fn claims_to_be_peer(&self, deadline: Instant) -> Option<bool> {
+        match &self.stream {
+            Either::Left(_) if self.is_http2 => Some(false),
+            Either::Left(socket) => timeout_at(deadline, socket.starts_with(PEER_REQUEST)).await.ok()?.ok(),
+            Either::Right(_) => Some(self.has_greeted_as_peer),
+        }
+    }
 }
 
 /// What a node proves and verifies in a handshake.
@@ -70,7 +93,7 @@ pub(super) async fn accept(
             subject: None,
             last_login: Arc::default(),
         };
-        return Some(Accepted { stream: Either::Left(stream), remote, is_http2 });
+        return Some(Accepted { stream: Either::Left(stream), remote, is_http2, has_greeted_as_peer: false });
     }
     stream.set_encrypted();
     Box::pin(handshake(stream, ip, credentials, terms)).await
@@ -134,7 +157,7 @@ async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, t
     if let Some(certifier) = certifier {
         socket.tether.tie_to_authorities(certifier.distrusted);
     }
-    Some(Accepted { stream: Either::Right(stream), remote, is_http2 })
+    Some(Accepted { stream: Either::Right(stream), remote, is_http2, has_greeted_as_peer: is_peer })
 }
 
 /// Logs the failure of a handshake with the operator's certificate.

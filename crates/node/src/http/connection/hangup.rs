@@ -119,7 +119,7 @@ impl Drop for VigilGuard {
 #[derive(Debug)]
 pub(crate) struct HangupAware {
     stream: TcpStream,
-    events: EventStream,
+    pub(crate) events: EventStream,
     is_buffer_limited: bool,
     /// True if the connection carries TLS. The client then sends a closing message before the end of the stream.
     is_encrypted: bool,
@@ -132,8 +132,8 @@ pub(crate) struct HangupAware {
 }
 
 impl HangupAware {
-    pub(crate) fn new(stream: TcpStream, events: EventStream) -> Self {
-        let (tether, vigil, resets_unless_complete) = Default::default();
+    pub(crate) fn new(stream: TcpStream) -> Self {
+        let (events, tether, vigil, resets_unless_complete) = Default::default();
         Self {
             stream,
             events,
@@ -163,6 +163,13 @@ impl HangupAware {
     /// Returns true if the client has closed the connection, and all its bytes are read.
     pub(crate) async fn has_ended(&self) -> bool {
         matches!(poll_immediate(self.stream.peek(&mut [0])).await, Some(Ok(0) | Err(_)))
+    }
+
+    /// Registers the socket with the runtime of the calling thread. After a failure, the earlier runtime goes on reporting its events.
+    pub(crate) fn move_to_this_thread(&mut self) -> io::Result<()> {
+        // TLS may own this value, so the socket cannot be taken out. A second descriptor replaces the first.
+        self.stream = TcpStream::from_std(SockRef::from(&self.stream).try_clone()?.into())?;
+        Ok(())
     }
 
     pub(crate) const fn set_encrypted(&mut self) {

@@ -1,6 +1,7 @@
 //! The connections of clients.
 //!
 //! - [`server`]: accepts connections and limits their number, duration and header size.
+//! - [`spread`]: chooses the thread of a connection.
 //! - `accept`: starts TLS on incoming connections.
 //! - `handshakes`: computes TLS handshakes on a thread of their own.
 //! - `http2`, `paced`: serve HTTP/2, and limit the time that one connection takes.
@@ -18,3 +19,4 @@ mod inline;
 mod paced;
 pub mod server;
 pub(crate) mod share;
+pub mod spread;

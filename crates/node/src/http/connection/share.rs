@@ -122,9 +122,13 @@ impl Share {
     }
 
     pub(crate) fn has_room(&self, kind: Kind, bytes: usize) -> bool {
+        self.fits(kind, bytes, self.counters(kind).1.used.load(Relaxed))
+    }
+
+    /// Returns true if this connection may hold `bytes` more, while all connections together have `used` bytes of the pool.
+    fn fits(&self, kind: Kind, bytes: usize, used: usize) -> bool {
         let held = self.held(kind);
-        let pool = self.counters(kind).1;
-        held + bytes <= GUARANTEED || held < pool.size.saturating_sub(pool.used.load(Relaxed))
+        held + bytes <= GUARANTEED || held < self.counters(kind).1.size.saturating_sub(used)
     }
 
     /// Returns true if other messages may be waiting for the memory of this connection.
@@ -201,13 +205,16 @@ impl Charge {
     pub(crate) fn grow_to(&mut self, bytes: usize, may_overdraw: bool) -> bool {
         let share = &self.share;
         let more = bytes.saturating_sub(self.bytes);
-        let is_granted = (1..=self.bytes).contains(&bytes)
-            || share.has_room(self.kind, more)
-            || (may_overdraw && share.pools.may_overdraw());
+        let (held, pool) = share.counters(self.kind);
+        let may_grow = |used| {
+            (1..=self.bytes).contains(&bytes)
+                || share.fits(self.kind, more, used)
+                || (may_overdraw && share.pools.may_overdraw())
+        };
+        // The check and the addition are one step, so that two threads cannot both take the last room.
+        let is_granted = pool.used.try_update(Relaxed, Relaxed, |used| may_grow(used).then_some(used + more)).is_ok();
         if is_granted {
-            let (held, pool) = share.counters(self.kind);
             held.fetch_add(more, Relaxed);
-            pool.used.fetch_add(more, Relaxed);
             self.bytes += more;
         }
         is_granted

@@ -8,6 +8,8 @@ use netbelt_protocols::serial_map::SerialMap;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use crate::net::answer;
+
 /// Extra time that the server waits after a request's timeout, because a slow disk can delay the state machine's response.
 pub(crate) const ANSWER_GRACE: Duration = Duration::from_millis(100);
 
@@ -17,7 +19,7 @@ pub(crate) struct PendingRequests<A>(Mutex<SerialMap<u64, Pending<A>>>);
 
 #[derive(Debug)]
 struct Pending<A> {
-    answer: oneshot::Sender<A>,
+    answer: answer::Sender<A>,
     deadline: Instant,
 }
 
@@ -28,13 +30,6 @@ impl<A> Default for PendingRequests<A> {
 }
 
 impl<A> PendingRequests<A> {
-    /// Delivers the response to request `id`. Does nothing if the request is not pending.
-    pub(crate) fn answer(&self, id: u64, answer: A) {
-        if let Some(pending) = self.lock().remove(&id) {
-            drop(pending.answer.send(answer));
-        }
-    }
-
     /// Drops all pending requests, so their receivers get an error.
     pub(crate) fn abandon_all(&self) {
         self.lock().retain(|_| false);
@@ -42,7 +37,7 @@ impl<A> PendingRequests<A> {
 
     /// Registers request `id`, which expires shortly after `deadline`.
     pub(crate) fn register(&self, id: u64, deadline: Instant) -> Waiting<'_, A> {
-        let (answer, answered) = oneshot::channel();
+        let (answer, answered) = answer::channel();
         self.lock().insert(id, Pending { answer, deadline });
         Waiting { answer: answered, requests: self, id }
     }
@@ -53,6 +48,14 @@ impl<A> PendingRequests<A> {
 }
 
 impl<A: Send + 'static> PendingRequests<A> {
+    /// Delivers the response to request `id`. Does nothing if the request is not pending.
+    pub(crate) fn answer(&self, id: u64, answer: A) {
+        let pending = self.lock().remove(&id);
+        if let Some(pending) = pending {
+            pending.answer.send(answer);
+        }
+    }
+
     /// Starts a task that drops expired requests. The state machine also reports timeouts, but a slow disk can delay those reports. The
     /// task ends when `self` is dropped.
     pub(crate) fn spawn_expiry_task(self: &Arc<Self>) {

@@ -31,7 +31,7 @@ impl<R> Default for Listeners<R> {
     }
 }
 
-impl<R> Listeners<R> {
+impl<R: Send + 'static> Listeners<R> {
     /// Handles one event. Responses go to their pending requests, and changes of the store wake the watchers. Role changes and unreadable
     /// snapshots are logged.
     pub(crate) fn on_event(&self, event: Event<R>) {
