@@ -10,7 +10,7 @@ use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
 use std::sync::MutexGuard;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -45,6 +45,10 @@ pub struct Outbox {
     main: Lane,
     urgent: Lane,
     reopen_urgent: Notify,
+    /// Ends the pause before the next dial.
+    redial: Notify,
+    /// True if no process has answered the latest dial.
+    is_unanswered: AtomicBool,
     timing: Mutex<Timing>,
     dropped: AtomicU64,
     /// The bytes of the messages that were queued, without their frames.
@@ -117,6 +121,18 @@ impl Outbox {
 
     pub(crate) fn restart_grace(&self) {
         self.timing().down_since = Some(Instant::now());
+    }
+
+    pub(crate) fn set_unanswered(&self, is_unanswered: bool) {
+        self.is_unanswered.store(is_unanswered, Ordering::Relaxed);
+    }
+
+    /// Hastens the next dial if the peer's own dial shows that it has returned or started. A rejection alone does not, because two
+    /// nodes that reject each other would then never back off.
+    pub(super) fn on_dialled_by_peer(&self, is_accepted: bool) {
+        if !self.is_up() && (is_accepted || self.is_unanswered.load(Ordering::Relaxed)) {
+            self.redial.notify_one();
+        }
     }
 
     /// Dials the urgent lane again. Its messages take the main lane meanwhile.
@@ -214,7 +230,13 @@ where
                 warn_once(format!("cannot connect to {name}: {why}; trying again"), &mut last_warning);
             }
         }
-        backoff.wait().await;
+        // Even a hastened dial keeps the shortest pause.
+        let pause = backoff.wait();
+        tokio::time::sleep(*RECONNECT.start()).await;
+        tokio::select! {
+            () = pause => {}
+            () = outbox.redial.notified() => backoff.reset(),
+        }
     }
 }
 

@@ -166,6 +166,13 @@ impl<P: Copy + Ord> Links<P> {
         self.lock().get(&peer).map(|link| link.outbox.is_down_for(grace))
     }
 
+    /// Records that `peer` has dialled this node, which may hasten this node's own dial.
+    pub(crate) fn on_dialled_by(&self, peer: P, is_accepted: bool) {
+        if let Some(link) = self.lock().get(&peer) {
+            link.outbox.on_dialled_by_peer(is_accepted);
+        }
+    }
+
     /// Gives the link to `peer` a new grace period. A peer that has just connected may have just started.
     pub(crate) fn restart_grace(&self, peer: P) {
         if let Some(link) = self.lock().get(&peer) {

@@ -102,7 +102,7 @@ pub(crate) async fn dial(
 }
 
 /// Keeps the link to `peer` up, and reports to the machine what each dial shows. `name` describes the peer in the log.
-pub(crate) async fn keep_up<A: Admission<Peer: Ord>, F>(
+pub(crate) async fn keep_up<A: Admission, F>(
     node: &A,
     peer: NodeId,
     name: &str,
@@ -117,6 +117,9 @@ pub(crate) async fn keep_up<A: Admission<Peer: Ord>, F>(
         let dialling = dial(lane);
         async move {
             let dialled = dialling.await;
+            if lane == LaneKind::Main {
+                outbox.set_unanswered(matches!(dialled, Err(DialError::Connect { .. })));
+            }
             match &dialled {
                 Ok(Some(connection)) => {
                     was_connected.store(true, Ordering::Relaxed);
@@ -165,7 +168,7 @@ pub(crate) fn accept<A, P>(
     handle: &Handle<P>,
 ) -> Reply
 where
-    A: Admission<Peer: Ord + Send> + Send + Sync + 'static,
+    A: Admission<Peer: Send> + Send + Sync + 'static,
     P: Protocol<Peer = A::Peer, Message: Wire + Send, Command: Send, Timer: Send> + 'static,
 {
     let policy = Arc::clone(admission);

@@ -131,7 +131,7 @@ pub(crate) trait Admission {
     type Hello;
 
     /// The protocol's type for peer ids.
-    type Peer: Copy;
+    type Peer: Copy + Ord;
 
     fn id(&self) -> NodeId;
 
@@ -455,7 +455,9 @@ where
         return error(StatusCode::FORBIDDEN, &format!("{from} is not a peer of itself: check {peers} of all nodes"));
     }
     let addr = request.headers().get(ADDR).and_then(|addr| addr.to_str().ok());
-    let own = match admission.admit(from, &hello, addr, Version::in_headers(request.headers())) {
+    let admitted = admission.admit(from, &hello, addr, Version::in_headers(request.headers()));
+    admission.links().on_dialled_by(A::peer(from), admitted.is_ok());
+    let own = match admitted {
         Ok(own) => own,
         Err(refusal) => return *refusal,
     };
