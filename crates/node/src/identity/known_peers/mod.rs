@@ -17,7 +17,7 @@ use std::sync::{MutexGuard, OnceLock};
 use bootstrap::MAX_KNOWN_PEERS;
 use netbelt_os::lock::Mutex;
 use netbelt_protocols::founding;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::boot_history::BootHistory;
 use super::files::DataDirError;
@@ -60,6 +60,8 @@ pub struct KnownPeers {
     rejections: Mutex<Rejections>,
     /// The empty directories that have answered at the listed addresses of known peers.
     found_empty: Mutex<BTreeMap<String, RandomId>>,
+    /// Notified when `found_empty` gets another directory.
+    has_found_empty: Notify,
     membership: Membership,
     names: SettingNames,
     /// The highest term that this node has seen, see [`KnownPeers::has_seen_term`].
@@ -83,6 +85,7 @@ impl KnownPeers {
             known_boots: Mutex::default(),
             rejections: Mutex::default(),
             found_empty: Mutex::default(),
+            has_found_empty: Notify::new(),
             membership: Membership::default(),
             names: SettingNames::OPTIONS,
             term: AtomicU64::new(0),

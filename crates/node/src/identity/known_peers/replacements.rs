@@ -18,10 +18,18 @@ impl KnownPeers {
             file.peers.get(peer).map_or(!file.awaited.contains(peer), |known| known.incarnation != hello.incarnation)
         };
         let mut found = self.found_empty.lock();
-        found.remove(peer);
+        let earlier = found.remove(peer);
         if is_rejected && !hello.has_begun && !self.is_new() {
             found.insert(peer.to_owned(), hello.incarnation);
+            if earlier != Some(hello.incarnation) {
+                self.has_found_empty.notify_one();
+            }
         }
+    }
+
+    /// Waits until [`Self::found_empty`] has a new directory. Only one task may call this.
+    pub(crate) async fn until_found_empty(&self) {
+        self.has_found_empty.notified().await;
     }
 
     pub(crate) fn found_empty(&self) -> BTreeMap<String, RandomId> {

@@ -57,6 +57,11 @@ impl Api {
         Self(self.0, document)
     }
 
+    /// Sends a round of heartbeats if this node leads with votes, and waits at most `timeout` for a majority to respond.
+    pub(crate) async fn send_heartbeats(&self, timeout: Duration) {
+        drop(self.0.confirm(timeout).await);
+    }
+
     /// Transfers the leadership if this node is the leader. Waits at most `timeout`, and only while enough peers are connected.
     pub async fn hand_over(&self, timeout: Duration) {
         let machine = &self.0.machine;

@@ -4,6 +4,7 @@ mod change;
 mod cluster_id;
 mod config;
 mod names;
+mod readmission;
 mod recovery;
 mod report;
 mod saver;
@@ -97,7 +98,6 @@ pub fn start(site: Site, mut config: Config, print: Print) -> Result<Node, Error
         config.named.values().chain(&config.unnamed).cloned().collect(),
         site.names,
     ));
-    tasks.spawn(recovery::readmit_wiped_peers(Arc::clone(&roster), handle.clone(), driver.epoch()));
     let times = (driver.epoch(), config.machine.heartbeat);
     tasks.spawn(Arc::clone(&roster).fetch_pings(handle.clone(), times, place.clone()));
     {
@@ -122,6 +122,7 @@ pub fn start(site: Site, mut config: Config, print: Print) -> Result<Node, Error
         not_saved,
     };
     let api = Api::new(handle.clone(), info, subscribers.clone(), first, halted.clone()).with_openapi(site.openapi);
+    tasks.spawn(readmission::run(Arc::clone(&roster), handle.clone(), api.clone(), driver.epoch()));
     let machine = handle.clone();
     let compacting = api.clone();
     let snapshot_bytes = async move || machine.inspect(|machine| machine.state().snapshot_bytes()).await;

@@ -1,26 +1,19 @@
-//! Restores a node from its data directory, and readmits the peers that have lost theirs.
+//! Restores a node from its data directory.
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 
 use netbelt_protocols::kv::command::SessionRequest;
 use netbelt_protocols::replica::change::Past;
 use netbelt_protocols::replica::{self, PROTOCOL, Payload, Promise, Record, Recovery, Replica, Rule, StartError};
-use netbelt_wire::time::Time;
-use tokio::time::Instant;
 
 use super::change::Change;
-use super::cluster_id::NAME_RETRY_INTERVAL;
 use super::config::Config;
 use crate::disk::Log;
 use crate::identity::cluster::Cluster;
 use crate::identity::data_dir::DataDir;
 use crate::identity::known_peers::{KnownPeers, Membership};
 use crate::identity::peer_names::PeerNames;
-use crate::net::driver::{Handle, Stopped};
-use crate::peering::roster::Roster;
-use crate::replica::api::ReplicaProtocol;
 use crate::replica::api::rejected::RejectedFiles;
 use crate::runtime::error::{Error, entropy};
 use crate::runtime::site::Site;
@@ -45,7 +38,7 @@ pub(super) fn recover(site: &Site, config: &Config, own: &str) -> Result<Recover
     // A peer's address serves as its name until the peer reports the real name.
     let named = config.named.iter().map(|(id, addr)| (id.to_string(), addr.clone()));
     let unnamed = config.unnamed.iter().map(|addr| (addr.clone(), addr.clone()));
-    let members = named.chain(unnamed).chain([(site.id.to_string(), own.to_owned())]).collect();
+    let members: BTreeMap<_, _> = named.chain(unnamed).chain([(site.id.to_string(), own.to_owned())]).collect();
     let dir = site.open_data_dir(PROTOCOL, &members)?;
     let path = dir.log();
     let mut log = open_log(&path)?;
@@ -99,31 +92,6 @@ pub(super) fn recover(site: &Site, config: &Config, own: &str) -> Result<Recover
         tracing::info!("{} has no effect without {}", site.names.peers_have_no_data, site.names.vote);
     }
     Ok(RecoveredNode { dir, log, machine, known, cluster, stored_names, past, change, rejected })
-}
-
-/// Accepts each peer that has returned empty, once the cluster has shown that it works without the peer's old directory.
-pub(super) async fn readmit_wiped_peers(
-    roster: Arc<Roster<ReplicaProtocol>>,
-    handle: Handle<Replica>,
-    epoch: Instant,
-) -> Result<(), Stopped> {
-    let Some(known) = roster.known_peers() else { return Ok(()) };
-    let mut first_seen = BTreeMap::new();
-    loop {
-        tokio::time::sleep(NAME_RETRY_INTERVAL).await;
-        let found = known.found_empty();
-        first_seen.retain(|seen, _| found.values().any(|incarnation| incarnation.0 == *seen));
-        for (name, incarnation) in found {
-            let Ok(peer) = name.parse() else { continue };
-            let since = *first_seen.entry(incarnation.0).or_insert_with(|| Time::after_epoch(epoch.elapsed()));
-            if handle.inspect(move |machine| machine.can_do_without(peer, since)).await? {
-                match known.readmit(&name, incarnation) {
-                    Ok(()) => tracing::info!("{name} rejoins with an empty directory"),
-                    Err(why) => tracing::debug!("{why}"), // the next dial finds the peer again
-                }
-            }
-        }
-    }
 }
 
 /// Returns true if `record` contains writes. Decodes each write, so that a write from a newer netbelt version fails at start-up.
