@@ -192,7 +192,10 @@ impl<F: FileSystem> Engine<F> {
         shared.rules.expire(&shared.disk, shared.journal.history(), now, is_undecided);
         while let Some(directory) = self.shared.rules.take_changed() {
             self.is_idle = false;
-            self.scanner.unchanged.clear(); // the walk had other rules
+            // Each start reports the root as changed, but without a new version.
+            if self.shared.rules.version() != self.scanner.rules_of_unchanged {
+                self.scanner.unchanged.clear();
+            }
             self.hide_ignored(&directory);
             self.wake_dormant(&directory);
             self.retire_finder_files()?;

@@ -40,9 +40,7 @@ impl Walk {
         let (rules, is_complete) = walked.unwrap_or_default();
         walk.is_complete = is_complete;
         walk.directories = sums.finish();
-        for (level, text) in rules.texts() {
-            walk.rules.add(level, text);
-        }
+        walk.rules = Fingerprint::of_rules(&rules);
         walk
     }
 
@@ -74,6 +72,14 @@ impl ByDirectory {
 }
 
 impl Fingerprint {
+    fn of_rules(rules: &IgnoreRules) -> Self {
+        let mut all = Self::default();
+        for (level, text) in rules.texts() {
+            all.add(level, text);
+        }
+        all
+    }
+
     const fn plus(self, other: Self) -> Self {
         Self { sum: self.sum.wrapping_add(other.sum), paths: self.paths + other.paths }
     }
@@ -100,8 +106,9 @@ impl Fingerprint {
 impl<F: FileSystem> Engine<F> {
     /// Spares the first scans the directories in which `walk` has found what the index has. The walk must belong to this run.
     pub(crate) fn rely_on(&mut self, walk: &Walk) {
-        let Shared { index, recovery, .. } = &self.shared;
-        if !walk.is_complete || recovery.is_active() || index.has_transient_inodes() {
+        let Shared { index, recovery, rules, .. } = &self.shared;
+        let has_same_rules = walk.rules == Fingerprint::of_rules(rules.in_force());
+        if !walk.is_complete || !has_same_rules || recovery.is_active() || index.has_transient_inodes() {
             return;
         }
         let mut sums = ByDirectory::default();
@@ -112,6 +119,7 @@ impl<F: FileSystem> Engine<F> {
             }
         }
         let indexed = sums.finish();
+        self.scanner.rules_of_unchanged = rules.version();
         self.scanner.unchanged = indexed.keys().cloned().collect();
         for changed in
             indexed.keys().chain(walk.directories.keys()).filter(|at| indexed.get(at) != walk.directories.get(at))
@@ -137,15 +145,12 @@ impl<F: FileSystem> Engine<F> {
         if !self.has_reached(Goal::Finished) || index.has_transient_inodes() {
             return None;
         }
-        let mut all = Fingerprint::default();
+        let mut all = Fingerprint::of_rules(rules.in_force());
         let tree = journal.tree();
         let root = RelPath::root();
         for (path, known) in index.range(&root) {
             let stamp = known.stamp.filter(|stamp| (stamp.is_directory || !known.is_racy) && !known.is_held)?;
             all.add_stamp(path, index.matches(tree, path).then_some(stamp)?);
-        }
-        for (level, text) in rules.in_force().texts() {
-            all.add(level, text);
         }
         (all.paths == tree.below(&root).count()).then_some(all)
     }

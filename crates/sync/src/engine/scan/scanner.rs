@@ -61,6 +61,8 @@ pub(in crate::engine) struct Scanner<F: FileSystem> {
     pub(in crate::engine) has_listed: bool,
     /// Directories that matched the index with all their descendants at the start. Until the next poll, a scan does not enter them.
     pub(in crate::engine) unchanged: BTreeSet<RelPath>,
+    /// The version of the rules for which `unchanged` holds.
+    pub(in crate::engine) rules_of_unchanged: u64,
     pub(in crate::engine) forget_names_at: Time,
     /// Set until a narrow search has listed all directories.
     pub(in crate::engine) narrow: Option<Narrow>,
@@ -76,6 +78,7 @@ impl<F: FileSystem> Default for Scanner<F> {
             missing_since: None,
             has_listed: false,
             unchanged,
+            rules_of_unchanged: 0,
             forget_names_at: Time::ZERO,
             narrow: None,
         }
