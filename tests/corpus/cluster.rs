@@ -150,7 +150,7 @@ fn check_state(mut state: State) {
     for session in [Some(SessionId { client: "c".into(), sequence: 2 }), None] {
         let has_session = session.is_some();
         let operation = Operation::Set { key: "k".into(), value: "v".into(), condition: None };
-        let (outcome, _) = state.apply(SessionRequest { session, operation });
+        let outcome = state.apply(SessionRequest { session, operation });
         assert!(has_session || matches!(outcome, Outcome::Set { version } if version > before), "{outcome:?}");
     }
 }

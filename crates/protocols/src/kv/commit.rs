@@ -191,11 +191,11 @@ impl Commit {
                 old_keys.push(key.clone());
             }
         }
-        self.phase = last.map_or(Phase::EndLeasesAfter(None), |last| Phase::DeleteKeysAfter(Some(last.clone())));
+        self.phase = last.map_or(Phase::EndLeasesAfter(None), |last| Phase::DeleteKeysAfter(Some(last.to_bytes())));
         self.summary.deleted += old_keys.len() as u64;
         for key in old_keys {
             state.change(&key, |store| {
-                if self.ends_history() { store.load(&key, None) } else { drop(store.remove(self.version(), &key)) }
+                if self.ends_history() { store.load(&key, None) } else { _ = store.remove(self.version(), &key) }
             });
         }
     }

@@ -279,12 +279,12 @@ impl ExtensionReader {
             if slot.record.lease.is_some_and(|id| !store.leases.contains(id)) {
                 return Err(WireError::Bad("lease of a key"));
             }
-            store.leases.move_key(key.get(), None, slot.record.lease);
+            store.leases.move_key(key, None, slot.record.lease);
         }
         for (key, position) in self.latest_steps {
             let slot = store.map.get_mut::<dyn Keyed>(&Probe::new(&key));
             match (slot, self.changes.get(position).and_then(Step::record)) {
-                (None, None) => _ = store.deleted.insert(Key::new(key), position),
+                (None, None) => _ = store.deleted.insert(Key::new(&key), position),
                 (Some(slot), Some(record)) if slot.record == record => {
                     slot.record = record;
                     slot.step = position;
@@ -303,8 +303,8 @@ impl ExtensionReader {
 }
 
 /// `first_step` is the [first version](FrozenSteps::first_version) of the steps, or `None` in format 3.
-pub(super) fn put_item(out: &mut BytesMut, key: &Bytes, record: &Record, first_step: Option<u64>) {
-    key.put(out);
+pub(super) fn put_item(out: &mut BytesMut, key: &[u8], record: &Record, first_step: Option<u64>) {
+    put_sized(out, key);
     let has_record = first_step.map(|first| record.current.version < first).inspect(|has_record| has_record.put(out));
     if has_record != Some(false) {
         record.put(out);

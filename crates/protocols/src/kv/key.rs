@@ -1,10 +1,13 @@
 //! Keys for the store's ordered map, with an inline prefix that makes comparisons fast.
 //!
 //! A search among ten thousand keys compares about twenty of them, and most of its cost is fetching their bytes from memory. Each key
-//! therefore stores its first 16 bytes inline. The remaining bytes are compared only if these prefixes are equal.
+//! therefore stores its first 16 bytes inline. The remaining bytes are compared only if these prefixes are equal. A key that fits into the
+//! prefix needs no allocation.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
+use std::ops::Deref;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -12,9 +15,17 @@ const HEAD_BYTES: usize = 16;
 
 /// A map key that sorts in the order of its bytes.
 #[derive(Clone, Debug)]
-pub(super) struct Key {
-    head: u128,
-    bytes: Bytes,
+pub struct Key {
+    /// The first bytes, padded with zeros.
+    head: [u8; HEAD_BYTES],
+    whole: Whole,
+}
+
+#[derive(Clone, Debug)]
+enum Whole {
+    /// The key is this many bytes of its head.
+    Short(u8),
+    Long(Arc<[u8]>),
 }
 
 /// A borrowed key for lookups in a map of [`Key`]s.
@@ -31,30 +42,42 @@ pub(super) trait Keyed {
 }
 
 impl Key {
-    pub(super) fn new(bytes: Bytes) -> Self {
-        Self { head: head_of(&bytes), bytes }
+    pub fn new(bytes: &[u8]) -> Self {
+        let whole = if bytes.len() <= HEAD_BYTES { Whole::Short(bytes.len() as u8) } else { Whole::Long(bytes.into()) };
+        Self { head: head_of(bytes), whole }
     }
 
-    pub(super) const fn get(&self) -> &Bytes {
-        &self.bytes
+    /// Returns the bytes of this key. Those of a long key are shared, so that a list does not hold a second copy.
+    pub fn to_bytes(&self) -> Bytes {
+        match &self.whole {
+            Whole::Short(_) => Bytes::copy_from_slice(self),
+            Whole::Long(bytes) => Bytes::from_owner(Arc::clone(bytes)),
+        }
     }
+}
 
-    pub(super) fn into_bytes(self) -> Bytes {
-        self.bytes
+impl Deref for Key {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        match &self.whole {
+            Whole::Short(len) => &self.head[..usize::from(*len)],
+            Whole::Long(bytes) => bytes,
+        }
     }
 }
 
 impl<'a> Probe<'a> {
     pub(super) fn new(bytes: &'a [u8]) -> Self {
-        Self { head: head_of(bytes), bytes }
+        Self { head: u128::from_be_bytes(head_of(bytes)), bytes }
     }
 }
 
-fn head_of(bytes: &[u8]) -> u128 {
+fn head_of(bytes: &[u8]) -> [u8; HEAD_BYTES] {
     let mut head = [0; HEAD_BYTES];
     let len = bytes.len().min(HEAD_BYTES);
     head[..len].copy_from_slice(&bytes[..len]);
-    u128::from_be_bytes(head)
+    head
 }
 
 /// Compares keys with equal heads. A short one is a prefix of the other, so its bytes need not be fetched.
@@ -64,11 +87,11 @@ fn compare_tails(a: &[u8], b: &[u8]) -> Ordering {
 
 impl Keyed for Key {
     fn head(&self) -> u128 {
-        self.head
+        u128::from_be_bytes(self.head)
     }
 
     fn bytes(&self) -> &[u8] {
-        &self.bytes
+        self
     }
 }
 
@@ -110,7 +133,7 @@ impl Eq for dyn Keyed + '_ {}
 
 impl Ord for Key {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.head.cmp(&other.head).then_with(|| compare_tails(&self.bytes, &other.bytes))
+        self.head().cmp(&other.head()).then_with(|| compare_tails(self, other))
     }
 }
 
@@ -139,11 +162,17 @@ mod tests {
         proptest::collection::vec(prop_oneof![Just(0), Just(b'a'), Just(0xff)], 0..20)
     }
 
+    #[test]
+    fn key_takes_32_bytes_of_a_tree_node() {
+        assert_eq!(size_of::<Key>(), 32);
+    }
+
     proptest! {
         #[test]
         fn keys_sort_in_byte_order(a in bytes(), b in bytes()) {
-            let x = Key::new(a.clone().into());
-            let y = Key::new(b.clone().into());
+            let x = Key::new(&a);
+            let y = Key::new(&b);
+            prop_assert_eq!(&x.to_bytes(), &a);
             prop_assert_eq!(x.cmp(&y), a.cmp(&b));
             let x: &dyn Keyed = &Probe::new(&a);
             let y: &dyn Keyed = &y;

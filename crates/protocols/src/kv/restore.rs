@@ -20,7 +20,7 @@ pub struct Restorer {
 impl Restorer {
     /// Decodes the next chunk. After an error, this `Restorer` must not be used again.
     pub fn push(&mut self, chunk: Bytes) -> Result<(), SnapshotError> {
-        self.reader.read_records(chunk, |key, record| self.items.push((Key::new(key), record)))
+        self.reader.read_records(chunk, |key, record| self.items.push((Key::new(&key), record)))
     }
 
     /// Returns the restored state. Fails if chunks are missing, or if two clients have the same name.

@@ -58,7 +58,7 @@ struct Items<'r> {
 }
 
 impl Items<'_> {
-    fn push(&mut self, key: &Bytes, record: &Record) {
+    fn push(&mut self, key: Bytes, record: &Record) {
         let bytes = key.len() + if self.keys_only { 0 } else { record.current.value.len() };
         self.more = self.more || !self.own.take(bytes) || !self.shared.take(bytes);
         if !self.more {
@@ -67,7 +67,7 @@ impl Items<'_> {
                 record.current.value = Bytes::new();
             }
             self.items.reserve_exact(self.items.is_empty().into()); // instead of four
-            self.items.push(Item { key: key.clone(), record });
+            self.items.push(Item { key, record });
         }
     }
 }
@@ -88,7 +88,7 @@ impl<'a> Replay<'a> {
         let step = self.next_step_if(|step| step.key() == put.key)?;
         let version = self.version();
         let mut found = self.items();
-        put.previous.then(|| step.previous()).flatten().inspect(|record| found.push(&put.key, record));
+        put.previous.then(|| step.previous()).flatten().inspect(|record| found.push(put.key.clone(), record));
         Some(OpResult::Put { version, lease: step.record()?.lease, items: found.items, more: found.more })
     }
 
@@ -111,7 +111,7 @@ impl<'a> Replay<'a> {
         if delete.previous {
             for step in (first..position).filter_map(|at| store.changes.get(at)) {
                 if let Some(record) = step.previous() {
-                    found.push(&Bytes::copy_from_slice(step.key()), &record);
+                    found.push(Bytes::copy_from_slice(step.key()), &record);
                 }
                 if found.more {
                     break;
@@ -138,14 +138,14 @@ impl<'a> Replay<'a> {
             count += u64::from(get.count);
             if !found.more && is_within(get.versions, record.current.version) && is_within(get.created, record.created)
             {
-                if is_by_key { found.push(key, &record) } else { unsorted.push((key, record)) }
+                if is_by_key { found.push(key.to_bytes(), &record) } else { unsorted.push((key, record)) }
             }
             if found.more && !get.count { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
         unsorted
             .sort_by(|(_, a), (_, b)| if get.descending { compare(get.order, b, a) } else { compare(get.order, a, b) });
         for (key, record) in unsorted {
-            found.push(key, &record);
+            found.push(key.to_bytes(), &record);
         }
         Some(OpResult::Get { version, count, items: found.items, more: found.more })
     }

@@ -60,7 +60,7 @@ impl Search {
         for (key, _, latest) in latest_steps(store, &self.rest) {
             // A snapshot renumbers the steps. The key is then read again.
             let resumed = link.take().and_then(|(position, version)| {
-                changes.get(position).filter(|step| step.version() == version && step.key() == &key.get()[..])
+                changes.get(position).filter(|step| step.version() == version && step.key() == &key[..])
             });
             let mut position = resumed.map_or(latest, Step::earlier);
             while position >= start
@@ -72,7 +72,7 @@ impl Search {
                 } else if *work == 0 && step.earlier() >= start {
                     self.link = Some((position, step.version()));
                     if let Span::Between(first_key, _) | Span::From(first_key) = &mut self.rest {
-                        first_key.clone_from(key.get());
+                        *first_key = key.to_bytes();
                     }
                     return Searched::Pending;
                 }
@@ -81,7 +81,7 @@ impl Search {
             if !self.charge(1, work) {
                 return Searched::TooCostly;
             } else if *work == 0 {
-                self.rest = self.rest.clone().after(key.get());
+                self.rest = self.rest.clone().after(key);
                 return Searched::Pending;
             }
         }

@@ -37,7 +37,7 @@ impl State {
         let mut is_done = true;
         Past::present(&self.store).visit(span, false, |key, _| {
             is_done = keys.len() < *budget;
-            keys.extend(is_done.then(|| key.clone()));
+            keys.extend(is_done.then(|| key.to_bytes()));
             if is_done { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
         self.remove_all(keys, version, budget);

@@ -135,7 +135,7 @@ fn check_past(state: &State, model: &mut Model) {
     for version in store.changes().kept_version().saturating_sub(1)..=model.version() + 1 {
         let mut copy = model.keys_at(version).iter();
         let exists = store.visit_at(&all, version, &mut |key, record| {
-            assert!(copy.next() == Some((key, record)), "{key:?} is wrong at version {version}");
+            assert!(copy.next() == Some((&key.to_bytes(), record)), "{key:?} is wrong at version {version}");
             ControlFlow::Continue(())
         });
         assert_eq!(exists, (store.changes().kept_version()..=model.version()).contains(&version), "version {version}");

@@ -1,6 +1,7 @@
 //! The Maintenance service.
 
 use bytes::{Bytes, BytesMut};
+use netbelt_protocols::kv::Key;
 use netbelt_protocols::kv::StoreNode;
 use netbelt_protocols::kv::record::Record;
 use netbelt_protocols::kv::request::Request;
@@ -118,9 +119,9 @@ pub(super) async fn hash_kv(context: &Context, request: HashKvRequest) -> Result
 struct Checksum(u32, BytesMut);
 
 impl Visitor for Checksum {
-    fn visit(&mut self, key: &Bytes, record: &Record) -> usize {
+    fn visit(&mut self, key: &Key, record: &Record) -> usize {
         let Self(checksum, buffer) = self;
-        let kv = key_value(key.clone(), record);
+        let kv = key_value(key.to_bytes(), record);
         buffer.clear();
         KeyValue::encode(&kv, buffer);
         *checksum = crc32c::crc32c_append(*checksum, buffer);

@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use netbelt_protocols::kv::Key;
 use netbelt_protocols::kv::holds::Hold;
 use netbelt_protocols::kv::record::Record;
 use netbelt_protocols::kv::txn::{Get, Order, Span};
@@ -163,7 +164,7 @@ impl Selection {
 }
 
 impl Visitor for Selection {
-    fn visit(&mut self, key: &Bytes, record: &Record) -> usize {
+    fn visit(&mut self, key: &Key, record: &Record) -> usize {
         let is_match = is_match(&self.get, record);
         let limit = self.get.limit;
         self.count += 1;
@@ -173,7 +174,7 @@ impl Visitor for Selection {
         }
         let kv = selected(key, record, needs_values(&self.get));
         if is_in_key_order(&self.get) {
-            self.page_end = (self.matches == limit).then(|| (key.clone(), self.count));
+            self.page_end = (self.matches == limit).then(|| (key.to_bytes(), self.count));
             self.keep_or_measure(kv);
         } else {
             self.kvs.push(kv);
@@ -246,7 +247,7 @@ impl Rest {
                     while cost < SLICE_COST
                         && let Some(KeyValue { key, .. }) = kvs.next()
                     {
-                        let mut take = |key: &Bytes, record: &Record| {
+                        let mut take = |key: &Key, record: &Record| {
                             cost += COST_OF_SELECTING + batch.visit(key, record);
                             ControlFlow::Continue(())
                         };
@@ -270,7 +271,7 @@ struct Batch {
 }
 
 impl Visitor for Batch {
-    fn visit(&mut self, key: &Bytes, record: &Record) -> usize {
+    fn visit(&mut self, key: &Key, record: &Record) -> usize {
         if !is_match(&self.get, record) {
             return 1;
         }
@@ -299,8 +300,8 @@ fn is_match(get: &Get, record: &Record) -> bool {
     is_within(get.versions, record.current.version) && is_within(get.created, record.created)
 }
 
-fn selected(key: &Bytes, record: &Record, has_value: bool) -> KeyValue {
-    let kv = key_value(key.clone(), record);
+fn selected(key: &Key, record: &Record, has_value: bool) -> KeyValue {
+    let kv = key_value(key.to_bytes(), record);
     if has_value { kv } else { KeyValue { value: Bytes::new(), ..kv } }
 }
 

@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
+use netbelt_protocols::kv::Key;
 use netbelt_protocols::kv::holds::Hold;
 use netbelt_protocols::kv::record::Record;
 use netbelt_protocols::kv::request::{OpResult, Rejection};
@@ -21,7 +22,7 @@ pub(super) const SLICE_COST: usize = 8192;
 /// Receives the records of a range in the order of their keys.
 pub(super) trait Visitor: Send + Sized + 'static {
     /// Returns the cost of the record, which is about 20 ns for each unit.
-    fn visit(&mut self, key: &Bytes, record: &Record) -> usize;
+    fn visit(&mut self, key: &Key, record: &Record) -> usize;
 
     /// Returns true if the visitor needs no further records.
     fn is_done(&self) -> bool {
@@ -49,7 +50,7 @@ pub(super) async fn scan<V: Visitor>(
     let executed = context.transact(Op::Get(first).into(), stale).await?;
     let [OpResult::Get { items, more, .. }] = &executed.results[..] else { return Err(results_lost()) };
     for item in items {
-        visitor.visit(&item.key, &item.record);
+        visitor.visit(&Key::new(&item.key), &item.record);
     }
     let rest = if *more { items.last().map(|last| span.after(&last.key)) } else { None };
     let version = executed.version;

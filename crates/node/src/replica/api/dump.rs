@@ -5,6 +5,7 @@ use hyper::Request;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::HeaderValue;
 use netbelt_client::http::CURRENT;
+use netbelt_protocols::kv::Key;
 use netbelt_protocols::replica::{Replica, RoleName};
 use netbelt_wire::defaults::{CHUNK_BYTES, REQUEST_TIMEOUT};
 use serde::Serialize;
@@ -51,7 +52,7 @@ pub(super) async fn start(node: &ReplicaApi, request: &Request<Incoming>) -> Res
 }
 
 /// Sends all `items` as JSON lines, unless the transfer ends.
-async fn send(items: Vec<(Bytes, Bytes)>, parts: mpsc::Sender<Part>) {
+async fn send(items: Vec<(Key, Bytes)>, parts: mpsc::Sender<Part>) {
     let mut lines = Vec::new();
     let mut items = items.into_iter().peekable();
     while let Some((key, value)) = items.next() {

@@ -32,7 +32,7 @@ fn with_session(client: &str, sequence: u64, operation: Operation) -> SessionReq
 
 /// Applies the first request of `client`, which sets `k` to `old`.
 fn set_old(state: &mut State, client: &str) -> Outcome {
-    state.apply(with_session(client, 1, set("k", "old"))).0
+    state.apply(with_session(client, 1, set("k", "old")))
 }
 
 fn chunks(state: &mut State, view: ViewId) -> Vec<Bytes> {
@@ -146,11 +146,11 @@ proptest! {
             let request = first.entry(sequence).or_insert_with(|| with_session("c", sequence, command)).clone();
             let again = applied.iter().find(|(then, _)| *then == request).map(|(_, outcome): &(_, Outcome)| outcome.clone());
             let version = state.store().version();
-            let (outcome, change) = state.apply(request.clone());
+            let outcome = state.apply(request.clone());
             match again {
                 None => applied.push((request, outcome)),
                 Some(then) => {
-                    prop_assert!(change.is_none() && state.store().version() == version);
+                    prop_assert!(state.store().version() == version);
                     let failed = matches!(then, Outcome::ConditionFailed { .. });
                     let fails = matches!(outcome, Outcome::ConditionFailed { .. } | Outcome::FailedEarlier);
                     prop_assert!(outcome == then || (failed && fails), "{:?} became {:?}", then, outcome);
@@ -194,9 +194,9 @@ fn failed_conditional_write_also_fails_when_retried() {
         Operation::Set { key: Bytes::from_static(b"k"), value: Bytes::from_static(b"blue"), condition: if_red };
     state.apply(SessionRequest::once(set("k", "green")));
     let failed = Outcome::ConditionFailed { current: state.store().get(b"k").cloned() };
-    assert_eq!(state.apply(with_session("c", 1, command.clone())).0, failed);
+    assert_eq!(state.apply(with_session("c", 1, command.clone())), failed);
     state.apply(SessionRequest::once(set("k", "red")));
-    assert_eq!(state.apply(with_session("c", 1, command)).0, Outcome::FailedEarlier);
+    assert_eq!(state.apply(with_session("c", 1, command)), Outcome::FailedEarlier);
     assert_eq!(state.store().get(b"k").unwrap().value, "red", "the client was told that nothing was done");
 }
 
@@ -219,12 +219,12 @@ fn retry_from_evicted_client_does_not_overwrite_newer_value() {
     let version = state.store().version();
     for mut state in [restore(chunks).unwrap(), state] {
         for name in ["plain", "versioned;since=0", "another;since=0"] {
-            assert_eq!(state.apply(with_session(name, 1, set("k", "old"))), (Outcome::NameForgotten, None), "{name}");
-            assert_eq!(state.apply(with_session(name, 2, set("k", "old"))), (Outcome::NameForgotten, None), "{name}");
+            assert_eq!(state.apply(with_session(name, 1, set("k", "old"))), Outcome::NameForgotten, "{name}");
+            assert_eq!(state.apply(with_session(name, 2, set("k", "old"))), Outcome::NameForgotten, "{name}");
         }
         assert_eq!(state.store().get(b"k").unwrap().value, "new");
         assert_matches!(set_old(&mut state, "other-0"), Outcome::Set { version: 3 }, "remembered");
-        let (outcome, _) = state.apply(with_session(&format!("later;since={version}"), 1, set("k", "later")));
+        let outcome = state.apply(with_session(&format!("later;since={version}"), 1, set("k", "later")));
         assert_eq!(outcome, Outcome::Set { version: version + 1 });
     }
 }
@@ -242,11 +242,11 @@ fn new_client_is_accepted_after_others_are_evicted() {
         condition: Some(Condition::Absent),
     };
     for number in 0..=MAX_CLIENTS {
-        let (outcome, _) = state.apply(with_session(&format!("{number};since=1"), 1, take()));
+        let outcome = state.apply(with_session(&format!("{number};since=1"), 1, take()));
         assert_matches!(outcome, Outcome::ConditionFailed { .. }, "{number}: {outcome:?}");
     }
-    assert_eq!(state.apply(with_session("0;since=1", 1, take())).0, Outcome::NameForgotten);
-    assert_matches!(state.apply(with_session("new;since=1", 1, take())).0, Outcome::ConditionFailed { .. });
+    assert_eq!(state.apply(with_session("0;since=1", 1, take())), Outcome::NameForgotten);
+    assert_matches!(state.apply(with_session("new;since=1", 1, take())), Outcome::ConditionFailed { .. });
 }
 
 /// Some nodes may still run an older netbelt. Old and new nodes must reach the same state from the same log entries.
@@ -262,7 +262,7 @@ fn cluster_keeps_old_snapshot_format_until_upgraded() {
     let mut restored = restore(chunks).unwrap();
     assert_eq!(restored, state);
     let found = Operation::InitCluster { cluster: 2, keep_forgotten: true };
-    assert_eq!(restored.apply(SessionRequest::once(found)).0, Outcome::ClusterInitialized { cluster: 1 });
+    assert_eq!(restored.apply(SessionRequest::once(found)), Outcome::ClusterInitialized { cluster: 1 });
     assert_eq!(snapshot(&mut restored)[0][0], 2);
     assert_matches!(set_old(&mut restored, "0"), Outcome::Set { .. }, "nobody kept its name");
     assert_eq!(set_old(&mut restored, "1"), Outcome::NameForgotten, "it had to go for 0");
@@ -273,7 +273,7 @@ fn cluster_keeps_old_snapshot_format_until_upgraded() {
 fn request_id_cannot_be_reused_for_different_write() {
     let mut state = State::default();
     state.apply(with_session("c", 1, set("k", "1")));
-    assert_eq!(state.apply(with_session("c", 1, set("k", "2"))), (Outcome::NameTaken, None));
+    assert_eq!(state.apply(with_session("c", 1, set("k", "2"))), Outcome::NameTaken);
     assert_eq!(state.store().get(b"k").unwrap().value, "1");
 }
 
@@ -312,7 +312,7 @@ fn reused_request_id_is_detected_despite_checksum_collision() {
     let deletion = deletion_with(first.checksum());
     assert_eq!(deletion.checksum(), first.checksum());
     state.apply(with_session("c", 1, first));
-    assert_eq!(state.apply(with_session("c", 1, deletion)), (Outcome::NameTaken, None));
+    assert_eq!(state.apply(with_session("c", 1, deletion)), Outcome::NameTaken);
 }
 
 #[test]
@@ -373,8 +373,8 @@ fn stored_value_does_not_keep_request_buffer_alive() {
         [SessionRequest::once(set("k", "v")).encode().into_bytes(), Bytes::from(vec![0; 1 << 20])].concat(),
     );
     let request = SessionRequest::decode(batch.slice(..batch.len() - (1 << 20))).unwrap();
-    let (_, change) = state.apply(request);
-    assert!(batch.is_unique(), "neither the store nor {change:?} shares its memory");
+    state.apply(request);
+    assert!(batch.is_unique(), "the store has its own copy");
 }
 
 #[test]

@@ -108,7 +108,7 @@ fn read(backup: Vec<Bytes>) -> Part {
 /// Returns what clients can read, with ranks instead of versions.
 fn answers(state: &State) -> Part {
     let leases = state.store.leases.after(None).map(|(id, lease)| lease.saved(*id, state.store.leases.clock()));
-    let items = state.store.after(None).map(|(key, record)| Item { key: key.clone(), record: record.clone() });
+    let items = state.store.after(None).map(|(key, record)| Item { key: key.to_bytes(), record: record.clone() });
     let mut part = Part { leases: leases.collect(), items: items.collect() };
     rank(&mut part);
     part
@@ -214,7 +214,7 @@ proptest! {
         let new = read(backup(&mut target));
         let leased: Vec<_> = old.items.iter().filter(|item| item.record.lease.is_some()).collect();
         prop_assert!(leased.iter().all(|item| new.items.contains(item)) && old.leases.iter().all(|old| new.leases.contains(old)));
-        for (key, record) in source.store.after(None).filter(|(key, _)| leased.iter().all(|item| item.key != key)) {
+        for (key, record) in source.store.after(None).filter(|(key, _)| leased.iter().all(|item| item.key != key[..])) {
             let restored = target.store.record(key).unwrap();
             prop_assert_eq!((restored.writes, restored.lease), (record.writes, record.lease));
             prop_assert!(restored.created > version);

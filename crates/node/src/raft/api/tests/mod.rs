@@ -12,7 +12,7 @@ use hyper::{Method, StatusCode};
 use netbelt_client::http::IDEMPOTENCY_KEY;
 use netbelt_client::http::connection::{Client, Response};
 use netbelt_protocols::kv::StoreNode;
-use netbelt_protocols::kv::changes::{Change, Step};
+use netbelt_protocols::kv::changes::Step;
 use netbelt_protocols::kv::request::Reply;
 use netbelt_protocols::raft::{Config, Configuration};
 use netbelt_protocols::replicated::{Ask, Command, Event, RequestId};
@@ -201,6 +201,14 @@ struct RequestLog {
     body: String,
     idempotency_key: Option<String>,
     responses: Vec<Option<Response>>,
+}
+
+#[derive(Debug)]
+struct Change {
+    version: u64,
+    key: Bytes,
+    /// `None` if the key was deleted.
+    value: Option<Bytes>,
 }
 
 /// The applied changes and the member list of a cluster, collected from all its nodes.
