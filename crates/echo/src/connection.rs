@@ -15,7 +15,7 @@ use netbelt_wire::defaults::{ECHO_READ, MAX_HELD};
 use netbelt_wire::frame::{FrameError, Framing, Scanner};
 use rustix::io::ioctl_fionread;
 use socket2::SockRef;
-use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 
@@ -247,13 +247,9 @@ impl<'a> Echo<'a> {
 
 /// Reads once and discards the data. Returns the number of bytes read, or 0 if the peer has closed the connection.
 pub(super) async fn discard(input: &mut OwnedReadHalf, watched: &Watched) -> io::Result<usize> {
-    let read = poll_fn(|cx| {
-        SCRATCH.with_borrow_mut(|scratch| {
-            let mut buffer = ReadBuf::new(scratch);
-            Pin::new(&mut *input).poll_read(cx, &mut buffer).map_ok(|()| buffer.filled().len())
-        })
-    });
-    read.await.inspect(|read| watched.count_read(*read))
+    let stream = input.as_ref();
+    let discard = || SCRATCH.with_borrow_mut(|scratch| netbelt_os::tcp::discard(stream, scratch));
+    stream.async_io(Interest::READABLE, discard).await.inspect(|read| watched.count_read(*read))
 }
 
 fn write(watched: &Watched, bytes: &[u8]) -> io::Result<usize> {

@@ -14,6 +14,7 @@ use linux as native;
 #[cfg(target_os = "macos")]
 use macos as native;
 pub use native::Info;
+use rustix::net::{RecvFlags, recv};
 use socket2::SockRef;
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -51,6 +52,12 @@ pub fn progress(stream: &TcpStream) -> Option<Progress> {
         Progress::Acknowledged(in_order + u64::from(info.sacked) * u64::from(info.snd_mss))
     }));
     native::unacknowledged(stream).map(Progress::Unacknowledged)
+}
+
+/// Drops received bytes, at most the length of `scratch`, and returns their number. Does not wait. Linux skips the copy for TCP.
+pub fn discard(stream: &TcpStream, scratch: &mut [u8]) -> io::Result<usize> {
+    return_on_linux!(Ok(recv(stream, scratch, RecvFlags::TRUNC)?.1));
+    Ok(recv(stream, scratch, RecvFlags::empty())?.1)
 }
 
 /// Returns true if the peer has not acknowledged all data.
