@@ -3,7 +3,7 @@
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use netbelt_base::codec::{FrameCodec, Framing};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -78,6 +78,7 @@ fn generator(seed: u64, stream: u64) -> ChaCha8Rng {
 /// Divides the data of a client into messages, and decides for each whether to pass it, drop it or reset the connection.
 pub(super) struct Filter {
     codec: FrameCodec,
+    is_raw: bool,
     faults: Faults,
     random: ChaCha8Rng,
     /// Received data that does not form a complete frame yet.
@@ -89,7 +90,8 @@ impl Filter {
     pub(super) fn new(framing: Framing, max_frame: usize, faults: Faults, connection: u64) -> Option<Self> {
         (framing != Framing::Raw || faults.drop > 0.0 || faults.reset > 0.0).then(|| {
             let random = generator(faults.seed, connection);
-            Self { codec: FrameCodec::new(framing, max_frame), faults, random, partial: BytesMut::new() }
+            let is_raw = framing == Framing::Raw;
+            Self { codec: FrameCodec::new(framing, max_frame), is_raw, faults, random, partial: BytesMut::new() }
         })
     }
 
@@ -99,19 +101,17 @@ impl Filter {
 
     /// Returns the messages that `read` completes and that pass, and their number. An empty `read` is the end of the input, where a last
     /// line needs no newline.
-    pub(super) fn apply(&mut self, read: &[u8], is_faulty: bool) -> Result<(Vec<u8>, u64), ConnectionError> {
+    pub(super) fn apply(&mut self, read: Bytes, is_faulty: bool) -> Result<(Bytes, u64), ConnectionError> {
         let is_end = read.is_empty();
+        if self.is_raw && !is_end {
+            // The read is the message, so it needs no copy.
+            return Ok(if self.passes(is_faulty)? { (read, 1) } else { (Bytes::new(), 0) });
+        }
         let mut passed = Vec::new();
         let mut frames = 0;
-        self.partial.extend_from_slice(read);
+        self.partial.extend_from_slice(&read);
         while let Some(frame) = self.codec.split_frame(&mut self.partial, is_end)? {
-            // Always draw both random numbers, so that enabling one fault does not change which messages the other fault affects.
-            let [is_reset, is_dropped] =
-                [self.faults.reset, self.faults.drop].map(|part| self.draw_with_probability(part) && is_faulty);
-            if is_reset {
-                return Err(ConnectionError::Reset);
-            }
-            if !is_dropped {
+            if self.passes(is_faulty)? {
                 passed.extend_from_slice(&frame);
                 frames += 1;
             }
@@ -122,7 +122,15 @@ impl Filter {
             return Err(ConnectionError::HalfFrame(self.partial.len()));
         }
         passed.shrink_to_fit();
-        Ok((passed, frames))
+        Ok((passed.into(), frames))
+    }
+
+    /// Returns false if the next message is dropped, and fails if it resets the connection.
+    fn passes(&mut self, is_faulty: bool) -> Result<bool, ConnectionError> {
+        // Always draw both random numbers, so that enabling one fault does not change which messages the other fault affects.
+        let [is_reset, is_dropped] =
+            [self.faults.reset, self.faults.drop].map(|part| self.draw_with_probability(part) && is_faulty);
+        if is_reset { Err(ConnectionError::Reset) } else { Ok(!is_dropped) }
     }
 
     fn draw_with_probability(&mut self, part: f64) -> bool {

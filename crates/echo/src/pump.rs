@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use netbelt_os::splice::{self, Lost, Passed};
-use netbelt_wire::defaults::MAX_HELD;
+use netbelt_wire::defaults::{ECHO_READ, MAX_HELD};
 use rustix::io::ioctl_fionread;
-use tokio::io::{AsyncRead, Interest, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::watch;
@@ -267,6 +267,13 @@ impl<'a> Pump<'a> {
         {
             return Poll::Ready(Ok(Input::Passed(passed)));
         }
+        if !is_direct && self.is_bulk {
+            // The stages keep the data, so a large read gets its own buffer at once.
+            let mut data = Vec::with_capacity(size.min(ECHO_READ));
+            ready!(pin!(self.input.read_buf(&mut data)).poll(cx)).map_err(Lost::Source)?;
+            data.shrink_to_fit();
+            return Poll::Ready(Ok(Input::Data(data.into())));
+        }
         SCRATCH.with_borrow_mut(|scratch| {
             let size = size.min(scratch.len());
             let mut buffer = ReadBuf::new(&mut scratch[..size]);
@@ -293,15 +300,17 @@ impl<'a> Pump<'a> {
             Input::Data(bytes) => {
                 let read = bytes.len();
                 self.count(read, 0);
+                self.is_bulk = read >= splice::BULK;
                 if read > 0
                     && let Some(capture) = self.stages.capture
                 {
                     self.store(capture.put(self.client.number(), bytes.clone())).await?;
                 }
-                match self.stages.filter.as_mut().map(|filter| filter.apply(&bytes, self.is_faulty)).transpose()? {
-                    Some((passed, frames)) => self.push(passed.into(), frames),
-                    None => self.push(bytes, 1),
-                }
+                let (passed, frames) = match &mut self.stages.filter {
+                    Some(filter) => filter.apply(bytes, self.is_faulty)?,
+                    None => (bytes, 1),
+                };
+                self.push(passed, frames);
                 read
             }
         };
