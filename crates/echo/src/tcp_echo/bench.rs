@@ -7,6 +7,7 @@ use std::time::Duration;
 use netbelt_base::helpers::counted;
 use netbelt_base::tcp;
 use netbelt_base::tcp_info::TcpInfo;
+use netbelt_base::workers::FILES_PER_WORKER;
 use netbelt_cli::helpers::interrupted;
 use netbelt_cli::measure::{self, Measured, Period};
 use netbelt_cli::{Failure, Kind, Output, args};
@@ -17,7 +18,6 @@ use tokio::time::Instant;
 use super::common::{Frame, Remote, default_workers, too_many_threads, unreachable};
 use super::rows::{Rows, add_tcp_info, hundredths, tcp_info_text};
 use crate::bench::{Bench, Exchange, Load, RateCheck, Stall, Tally};
-use crate::workers::FILES_PER_WORKER;
 
 /// Measure the throughput and latency of an echo server
 #[derive(Clone, Debug, clap::Args)]

@@ -8,9 +8,9 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use netbelt_base::workers::FILES_PER_WORKER;
 use netbelt_base::address::{ResolveError, resolve};
 use netbelt_base::tcp::ConnectError;
+use netbelt_base::workers::FILES_PER_WORKER;
 use netbelt_base::{escape, unix};
 use netbelt_cli::helpers::connect_kind;
 use netbelt_cli::{Failure, Kind, args};

@@ -7,9 +7,9 @@ use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 
 use clap::builder::ArgPredicate;
-use netbelt_base::workers::{FILES_PER_WORKER, Workers};
 use netbelt_base::helpers::counted;
 use netbelt_base::tcp::{self, ConnectError};
+use netbelt_base::workers::{FILES_PER_WORKER, Workers};
 use netbelt_base::{address, unix};
 use netbelt_cli::events::Events;
 use netbelt_cli::helpers::{bind_failure, connect_kind, resolve};

@@ -21,7 +21,6 @@ use tokio::sync::OnceCell;
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::runtime::Threads;
 use crate::net::advertise::ServerAddress;
 use crate::net::peer_addrs::is_addr;
 use crate::net::setting_names::SettingNames;
@@ -30,6 +29,7 @@ use crate::raft::start;
 use crate::reply::Refusal;
 pub use crate::runtime::Error;
 use crate::runtime::Site;
+use crate::runtime::Threads;
 
 const NAMES: SettingNames = SettingNames {
     peers: "Config::peers",

@@ -71,7 +71,8 @@ pub(crate) fn serve_during<T>(site: &Site, handler: Loading, load: impl FnOnce()
                 let ports = ports.into_iter().map(register).collect::<io::Result<_>>()?;
                 let listener = TcpListener::from_std(listener)?;
                 let spread = Spread::new(Threads::ONE);
-                let server = tokio::spawn(server::serve_with(listener, ports, handler, credentials, spread, loaded.clone()));
+                let server =
+                    tokio::spawn(server::serve_with(listener, ports, handler, credentials, spread, loaded.clone()));
                 loaded.cancelled().await;
                 drop(tokio::time::timeout(DRAIN, server).await);
             }

@@ -167,7 +167,8 @@ impl Site {
     {
         let credentials = self.credentials();
         let spread = Spread::new(self.threads);
-        let serving = server::serve_with(self.listener, self.ports, api, credentials, Arc::clone(&spread), self.stop.clone());
+        let serving =
+            server::serve_with(self.listener, self.ports, api, credentials, Arc::clone(&spread), self.stop.clone());
         let server = tokio::spawn(serving);
         // The threads outlast the server, because a closed connection can leave a task behind that needs the machine.
         let held = (tasks.ended.clone().drop_guard(), self.stop.clone().drop_guard(), spread);

@@ -39,7 +39,9 @@ impl Threads {
     pub fn of_store(given: Option<usize>) -> Self {
         match given {
             Some(count) => Self::with_further(count.saturating_sub(1)),
-            None if std::env::var_os(SWITCH).is_some_and(|value| value == "1") => Self { further: 2, own_connections: 0 },
+            None if std::env::var_os(SWITCH).is_some_and(|value| value == "1") => {
+                Self { further: 2, own_connections: 0 }
+            }
             // This number follows the affinity of the process and the quota of its container.
             None => Self::for_machine(available_parallelism().map_or(1, NonZeroUsize::get), Budget::of_process()),
         }
@@ -109,7 +111,9 @@ impl Spread {
                 netbelt_heap::share_arenas();
             }
             let started = Workers::start_apart("clients", count);
-            started.inspect_err(|error| tracing::warn!("cannot start threads: {error}. One thread serves all clients")).ok()
+            started
+                .inspect_err(|error| tracing::warn!("cannot start threads: {error}. One thread serves all clients"))
+                .ok()
         };
         self.workers.get_or_init(start).as_ref()
     }

@@ -2,7 +2,6 @@
 
 use std::ops::ControlFlow;
 
-use bytes::Bytes;
 use netbelt_protocols::kv::Key;
 use netbelt_protocols::kv::holds::Hold;
 use netbelt_protocols::kv::record::Record;

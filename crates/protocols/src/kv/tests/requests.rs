@@ -73,8 +73,8 @@ pub(super) fn grant(id: i64) -> Request {
     Request::Grant { id: Some(lease(id)), ttl: TTL }
 }
 
-fn keys(state: &State) -> Vec<&Bytes> {
-    state.store().first_keys(usize::MAX).collect()
+fn keys(state: &State) -> Vec<&str> {
+    state.store().first_keys(usize::MAX).map(|key| str::from_utf8(key).unwrap()).collect()
 }
 
 /// Returns the version of each change after `version`.
