@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Times everyday commands beside their peers. A ratio is netbelt's result divided by the peer's in the same round.
 
-Needs etcd, etcdctl, redis-server, redis-cli, rsync, unison, socat and OpenBSD's nc. The data is in BENCH_DIR, by default /dev/shm.
+Needs etcd, etcdctl, redis-server, redis-cli, rsync, unison, iperf3, socat and OpenBSD's nc. The data is in BENCH_DIR, by default /dev/shm.
 """
 
 import argparse
@@ -29,15 +29,24 @@ PEER = "peer"
 Run = Callable[[], dict[str, float]]
 
 
+def children_seconds() -> float:
+    """Returns the processor time of the children that have been waited for."""
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def output(script: str) -> str:
+    return subprocess.run(["sh", "-ec", script], stdout=subprocess.PIPE, check=True, text=True).stdout
+
+
 def shell(script: str, repeats: int = 1, code: int = 0) -> dict[str, float]:
     """Returns the elapsed time and the processor time of a script, without those of the servers."""
-    before, start = resource.getrusage(resource.RUSAGE_CHILDREN), time.monotonic()
+    before, start = children_seconds(), time.monotonic()
     line = f"for _ in {' '.join('.' * repeats)}; do {script}; done"
     done = subprocess.run(["sh", "-ec", line], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, check=False)
-    elapsed, after = time.monotonic() - start, resource.getrusage(resource.RUSAGE_CHILDREN)
+    elapsed, busy = time.monotonic() - start, children_seconds() - before
     if done.returncode != code:
         raise SystemExit(f"{script}: exit code {done.returncode}: {done.stderr[-500:]!r}")
-    busy = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
     return {"ms": 1000 * elapsed / repeats, "ms of processor time": 1000 * busy / repeats}
 
 
@@ -154,13 +163,25 @@ class Bench:
         theirs = f"rm -f fifo; mkfifo fifo; {{}} watch --prefix key/ --rev 1 >fifo & head -n {3 * count} fifo; kill $!; wait"
         return self.of_stores(count, 100, f"{{}} watch --after 0 --count {count} | head -n {count}", theirs)
 
+    def make_tree(self, top: str, files: int) -> None:
+        for file in range(files * self.size):
+            if file % 100 == 0:
+                os.makedirs(directory := f"{top}/{file // 10_000}/{file // 100}")
+            Path(f"{directory}/{file}").write_text(str(file) if file % 10 == 0 else "")
+
+    def row_change(self) -> Iterator[tuple[str, Run]]:
+        """One change in 100,000 files: sync-peer once in both directions, and unison"""
+        for number, name in enumerate([*self.builds, PEER]):
+            here, there = f"a{number}", f"./b{number}"
+            self.make_tree(here, 100_000)
+            script = f"HOME=$PWD unison {here} {there} -batch -silent" if name == PEER else f"{name}/sync-peer once {here} --with {there} --timeout 1h"
+            shell(f"mkdir {there}; {script}; sleep 2; {script}; {script}")
+            yield name, self.timed(f"echo more >>{here}/0/7/700; {script}; cmp {here}/0/7/700 {there}/0/7/700")
+
     def row_unchanged(self) -> Iterator[tuple[str, Run]]:
         """50,000 unchanged files: sync-peer once in both directions, and rsync -a"""
         for number, name in enumerate([*self.builds, PEER]):
-            for file in range(50_000 * self.size):
-                if file % 100 == 0:
-                    os.makedirs(directory := f"a{number}/{file // 10_000}/{file // 100}")
-                Path(f"{directory}/{file}").write_text(str(file) if file % 10 == 0 else "")
+            self.make_tree(f"a{number}", 50_000)
             script = f"rsync -a a{number}/ b{number}" if name == PEER else f"{name}/sync-peer once a{number} --with ./b{number} --timeout 1h"
             shell(f"{script}; sleep 2; {script}; {script}")
             yield name, self.timed(script)
@@ -212,6 +233,42 @@ class Bench:
         port = self.echo_server("--discard")
         return self.of_tools(f"BIN/tcp-echo send 127.0.0.1:{port} --no-echo <file", f"socat -u -b 131072 - TCP:127.0.0.1:{port} <file", 3)
 
+    def listening(self, line: str) -> tuple[int, subprocess.Popen[bytes]]:
+        """Starts a server on the port PORT, and waits for it without a connection."""
+        port = free_port()
+        return port, self.spawn(line.replace("PORT", str(port)), f'grep -q ":{port:04X} 00000000:0000 0A" /proc/net/tcp')
+
+    def row_one_way(self) -> Iterator[tuple[str, Run]]:
+        """One connection for a second: tcp-echo bench --one-way, and iperf3"""
+
+        def ours(build: str, port: int) -> dict[str, float]:
+            lines = output(f"{build}/tcp-echo bench 127.0.0.1:{port} --one-way --conns 1 --duration {self.size}s --warm-up 0s --json")
+            return {"MB/s": json.loads(lines.splitlines()[-1])["mb_per_s"]}
+
+        def theirs() -> dict[str, float]:
+            port, _ = self.listening("iperf3 -s -1 -B 127.0.0.1 -p PORT")
+            return {"MB/s": json.loads(output(f"iperf3 -c 127.0.0.1 -p {port} -t {self.size} -J"))["end"]["sum_received"]["bits_per_second"] / 8e6}
+
+        for build in self.builds:
+            yield build, partial(ours, build, self.listening(f"{build}/tcp-echo serve --discard --listen 127.0.0.1:PORT")[0])
+        yield PEER, theirs
+
+    def row_upload(self) -> Iterator[tuple[str, Run]]:
+        """The server's side of an upload of 400 MB: tcp-echo serve --out, and socat -b 131072"""
+        shell(f"yes | head -c {400 * self.size}MB >file")
+
+        def run(name: str) -> dict[str, float]:
+            ours = f"{name}/tcp-echo serve --discard --count 1 --out copy --listen 127.0.0.1:PORT"
+            port, server = self.listening("socat -u -b 131072 TCP-LISTEN:PORT,bind=127.0.0.1 CREATE:copy" if name == PEER else ours)
+            elapsed = shell(f"socat -u -b 131072 - TCP:127.0.0.1:{port} <file")["ms"]
+            before = children_seconds()
+            server.wait()
+            busy = children_seconds() - before
+            shell("cmp file copy; rm copy")
+            return {"ms": elapsed, "ms of processor time": 1000 * busy}
+
+        yield from ((name, partial(run, name)) for name in [*self.builds, PEER])
+
     def crowd(self) -> None:
         for _ in range(100 * self.size):
             sleeper = subprocess.Popen(["sleep", "3600"])
@@ -246,13 +303,14 @@ def report(results: dict[str, list[dict[str, float]]]) -> None:
             print(f"  {unit:22} {name:26} {summary([result[unit] for result in rounds]):26} {ratio}", flush=True)
 
 
-def main() -> None:
-    rows = [name.removeprefix("row_") for name in vars(Bench) if name.startswith("row_")]
-    parser = argparse.ArgumentParser(description=__doc__)
+def main(bench: type[Bench], description: str) -> None:
+    rows = [name.removeprefix("row_") for name in vars(bench) if name.startswith("row_")]
+    parser = argparse.ArgumentParser(description=description)
     parser.add_argument("rows", nargs="*", metavar="ROW", default=rows, help=f"of {', '.join(rows)}")
     parser.add_argument("--bin", action="append", help="a directory with the tools; can be repeated (default: target/release)")
     parser.add_argument("--size", type=int, default=1, help="multiplies the input, or the idle processes")
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--busy", action="store_true", help="run a busy loop for each processor beside the measurements")
     args = parser.parse_args()
     builds = [os.path.abspath(path) for path in args.bin or [ROOT / "target/release"]]
     for row in args.rows:
@@ -261,9 +319,13 @@ def main() -> None:
             stack.callback(shutil.rmtree, work)
             os.chdir(work)
             os.environ["XDG_STATE_HOME"] = f"{work}/state"
-            set_up = getattr(Bench(builds, args.size, stack), f"row_{row}")
+            rig = bench(builds, args.size, stack)
+            set_up = getattr(rig, f"row_{row}")
             print(f"{row}, size {args.size}: {set_up.__doc__}", flush=True)
             runs: dict[str, Run] = dict(set_up())
+            if args.busy:
+                for _ in os.sched_getaffinity(0):
+                    rig.spawn("sh -c 'while :; do :; done'")
             # The saves mostly wait, so they all run at once.
             with ThreadPoolExecutor(len(runs) * args.rounds if row == "saves" else 1) as pool:
                 order = [name for number in range(args.rounds) for name in list(runs)[:: -1 if number % 2 else 1]]
@@ -272,4 +334,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    main(Bench, __doc__)

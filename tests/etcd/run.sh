@@ -63,6 +63,7 @@ for part in ${parts:-differential rights users services etcdctl keys certificate
         # faketime fails if a process with the same id has left files in /dev/shm.
         # shellcheck disable=SC2016,SC2086
         env -i PATH="$PATH" HOME="$work" TMPDIR="$work" ETCD_TOOLS="$ETCD_TOOLS" RUNS="${RUNS:-4}" SEED="${SEED:-1}" \
+            NETBELT_THREADED="${NETBELT_THREADED:-}" \
             LANG=C.UTF-8 PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 PYTHONDONTWRITEBYTECODE=1 GRPC_VERBOSITY=none GRPC_ENABLE_FORK_SUPPORT=0 \
             $apart sh -c 'ip link set lo up && mount -t tmpfs none "$HOME" && mount -t tmpfs none /dev/shm && "$@"' sh \
             pytest --quiet --capture=no --tb=short -p no:cacheprovider "$root/tests/etcd/test_$part.py" "$@" || failed="$failed $part"
