@@ -210,7 +210,7 @@ impl<F: FileSystem> Engine<F> {
         #[rustfmt::skip]
         let Scanner {
             hashing, missing,
-            unlisted: _, missing_since: _, has_listed: _, unchanged: _, rules_of_unchanged: _,
+            unlisted: _, missing_since: _, has_listed: _, unchanged: _,
             forget_names_at: _, narrow: _,
         } = scanner;
         let Queues { checks, listings, unpublished, wanted, moves } = todo.queues();

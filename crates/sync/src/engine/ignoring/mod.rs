@@ -192,10 +192,7 @@ impl<F: FileSystem> Engine<F> {
         shared.rules.expire(&shared.disk, shared.journal.history(), now, is_undecided);
         while let Some(directory) = self.shared.rules.take_changed() {
             self.is_idle = false;
-            // Each start reports the root as changed, but without a new version.
-            if self.shared.rules.version() != self.scanner.rules_of_unchanged {
-                self.scanner.unchanged.clear();
-            }
+            self.scanner.unchanged.on_rules(self.shared.rules.version());
             self.hide_ignored(&directory);
             self.wake_dormant(&directory);
             self.retire_finder_files()?;

@@ -146,7 +146,7 @@ impl<F: FileSystem> Engine<F> {
                     Scan::Unwatched => self.poll_for_status(),
                     Scan::All => {
                         peer.barriers.question = Some((number, CallTime::NEXT_STEP));
-                        self.scan_all();
+                        self.scan_for_peer();
                         self.hurry();
                     }
                 }

@@ -1,9 +1,10 @@
 //! Condenses all that a scan compares into one value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::unchanged::Unchanged;
 use crate::engine::Engine;
 use crate::engine::index::Stamp;
 use crate::engine::pending::Goal;
@@ -119,15 +120,15 @@ impl<F: FileSystem> Engine<F> {
             }
         }
         let indexed = sums.finish();
-        self.scanner.rules_of_unchanged = rules.version();
-        self.scanner.unchanged = indexed.keys().cloned().collect();
+        let mut unchanged: BTreeSet<_> = indexed.keys().cloned().collect();
         for changed in
             indexed.keys().chain(walk.directories.keys()).filter(|at| indexed.get(at) != walk.directories.get(at))
         {
             for directory in changed.ancestors().chain([changed.clone()]) {
-                self.scanner.unchanged.remove(&directory);
+                unchanged.remove(&directory);
             }
         }
+        self.scanner.unchanged = Unchanged::new(unchanged, rules.version());
     }
 
     /// Returns true if the next start would examine an old version, because a program may have written to it.

@@ -1,6 +1,6 @@
 //! Finds local changes. This file turns reports of changes into scans, and polls the directories from which no reports come.
 //!
-//! - `scanner`, `missing` and `renames` compare the disk with the index, and `fingerprint` spares them unchanged directories.
+//! - `scanner`, `missing` and `renames` compare the disk with the index, and `fingerprint` spares them the `unchanged` directories.
 //! - `searches` repeats an unwatched scan if paths may have moved during it. Some repeats are `narrow`.
 //! - `new_files` delays the new files that may turn out to be ignored.
 //! - `deletions` holds a mass deletion until the user confirms it.
@@ -13,6 +13,7 @@ mod new_files;
 mod renames;
 pub(super) mod scanner;
 mod searches;
+mod unchanged;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -76,6 +77,14 @@ impl<F: FileSystem> Engine<F> {
 
     /// Schedules a scan of the whole directory.
     pub fn scan_all(&mut self) {
+        self.scanner.unchanged.clear();
+        self.polling.searches.restart();
+        self.scan_with_old_versions();
+    }
+
+    /// Like [`Self::scan_all`], for the question of a peer.
+    pub(super) fn scan_for_peer(&mut self) {
+        self.scanner.unchanged.on_question();
         self.polling.searches.restart();
         self.scan_with_old_versions();
     }

@@ -14,6 +14,7 @@ use rustix::io::Errno;
 
 use super::narrow::Narrow;
 use super::renames::{detect_rename, old_directory, old_file};
+use super::unchanged::Unchanged;
 use crate::engine::Notice;
 use crate::engine::clock::TIMESTAMP_GRANULARITY;
 use crate::engine::index::{IndexEntry, Stamp};
@@ -59,10 +60,7 @@ pub(in crate::engine) struct Scanner<F: FileSystem> {
     pub(in crate::engine) missing_since: Option<Time>,
     /// True once all directories have been listed.
     pub(in crate::engine) has_listed: bool,
-    /// Directories that matched the index with all their descendants at the start. Until the next poll, a scan does not enter them.
-    pub(in crate::engine) unchanged: BTreeSet<RelPath>,
-    /// The version of the rules for which `unchanged` holds.
-    pub(in crate::engine) rules_of_unchanged: u64,
+    pub(in crate::engine) unchanged: Unchanged,
     pub(in crate::engine) forget_names_at: Time,
     /// Set until a narrow search has listed all directories.
     pub(in crate::engine) narrow: Option<Narrow>,
@@ -78,7 +76,6 @@ impl<F: FileSystem> Default for Scanner<F> {
             missing_since: None,
             has_listed: false,
             unchanged,
-            rules_of_unchanged: 0,
             forget_names_at: Time::ZERO,
             narrow: None,
         }

@@ -4,9 +4,10 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::LONG;
+use crate::engine::scan::fingerprint::Walk;
 use crate::folder::FileSystem;
 use crate::folder::testing::random;
-use crate::merge::{RelPath, WallTime};
+use crate::merge::{Entry, RelPath, WallTime};
 use crate::sim::net::{Net, id, path};
 
 const BYTES_PER_SECOND: usize = 5000;
@@ -170,4 +171,37 @@ fn file_that_grows_during_its_read_is_published_once() {
         net.step();
     }
     assert_eq!(net.engine(0).history().events_of(&log).count(), 2);
+}
+
+#[test]
+fn unchanged_directory_is_scanned_only_with_other_rules_or_on_request() {
+    for has_other_rules in [false, true] {
+        let mut net = Net::with_files(1, &[("same/a", "1"), ("edited/b", "1"), (".syncignore", "*.tmp\n")], LONG);
+        net.stop(0, true);
+        net.save(0, "edited/b", "22");
+        net.advance_time(LONG);
+        let walk = Walk::of(&net.peers[0].disk.editor(), &[]);
+        if has_other_rules {
+            net.save(0, ".syncignore", "*.tmp\n*.o\n");
+        }
+        // Only a scan of the directory finds this file.
+        net.save(0, "same/after the walk", "1");
+        net.is_watched = false;
+        net.start(0);
+        net.engine_mut(0).rely_on(&walk);
+        net.engine_mut(0).set_unwatched([RelPath::root()].into());
+        net.engine_mut(0).scan_once();
+        net.run(LONG);
+        let size = |net: &Net, name| match net.engine(0).history().tree().at(&path(name))?.entry {
+            Entry::File { size, .. } => Some(size),
+            _ => None,
+        };
+        assert_eq!(
+            [size(&net, "edited/b"), size(&net, "same/after the walk")],
+            [Some(2), has_other_rules.then_some(1)]
+        );
+        net.engine_mut(0).scan_all();
+        net.run(LONG);
+        assert_eq!(size(&net, "same/after the walk"), Some(1));
+    }
 }
