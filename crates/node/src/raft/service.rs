@@ -27,9 +27,9 @@ use crate::net::setting_names::SettingNames;
 use crate::raft::api::ServiceApi;
 use crate::raft::start;
 use crate::reply::Refusal;
-pub use crate::runtime::Error;
+use crate::runtime::Error;
 use crate::runtime::Site;
-use crate::runtime::Threads;
+pub use crate::runtime::Threads;
 
 const NAMES: SettingNames = SettingNames {
     peers: "Config::peers",

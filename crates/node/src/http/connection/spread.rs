@@ -59,6 +59,13 @@ impl Threads {
     }
 }
 
+/// Where the task of a connection runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Thread {
+    OfMachine,
+    Further,
+}
+
 /// Chooses the thread of each client. The further threads start with their first connection, and end when this value is dropped.
 #[derive(Debug)]
 pub(crate) struct Spread {
@@ -83,20 +90,20 @@ impl Spread {
         self.further.map_or(0, |count| count.get() * (FILES_PER_WORKER + 1))
     }
 
-    /// Starts a task for the connection of a client. The argument of `serve` is true if the task runs on another thread.
-    pub(super) fn spawn<F: Future<Output = ()> + Send + 'static>(&self, serve: impl FnOnce(bool) -> F) {
+    /// Starts a task for the connection of a client.
+    pub(super) fn spawn<F: Future<Output = ()> + Send + 'static>(&self, serve: impl FnOnce(Thread) -> F) {
         let place = Arc::clone(&self.own_connections).try_acquire_owned();
         if place.is_err()
             && let Some(workers) = self.workers()
         {
             let machine = Handle::current();
-            let serving = Box::pin(serve(true));
+            let serving = Box::pin(serve(Thread::Further));
             workers.spawn(async move {
                 answer::start_courier(&machine);
                 serving.await;
             });
         } else {
-            let serving = Box::pin(serve(false));
+            let serving = Box::pin(serve(Thread::OfMachine));
             tokio::spawn(async move {
                 serving.await;
                 drop(place);

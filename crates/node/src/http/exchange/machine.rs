@@ -63,11 +63,12 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
     ) -> impl Future<Output = Result<A, Refusal>> {
         // Wait a little longer, so that the state machine's own error arrives first. That error is more specific than a plain timeout.
         let until = Instant::now() + timeout + ANSWER_GRACE;
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        // In this order, a halt on the machine's thread either shows here, or abandons the request.
+        let waiting = self.pending.register(id, until);
         let mut sent = if let Some(why) = self.halted.get() {
             Err(why)
         } else {
-            let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-            let waiting = self.pending.register(id, until);
             Ok((waiting, self.handle.try_request(command(id)).map(|command| Box::pin(self.handle.request(command)))))
         };
         async move {

@@ -384,7 +384,12 @@ impl Bodies {
         arriving.bytes = start;
         arriving.read(body).await?;
         arriving.unregister();
-        Ok((std::mem::take(&mut arriving.bytes), arriving.reservation.take()))
+        let reservation = arriving.reservation.take();
+        // An upload on another thread may have evicted this one at the last moment, and then waits for its memory.
+        if arriving.eviction.as_ref().is_some_and(CancellationToken::is_cancelled) {
+            return Err(evicted());
+        }
+        Ok((std::mem::take(&mut arriving.bytes), reservation))
     }
 }
 

@@ -1,6 +1,5 @@
 //! Restores a node from its data directory.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use netbelt_protocols::kv::command::SessionRequest;
@@ -38,7 +37,7 @@ pub(super) fn recover(site: &Site, config: &Config, own: &str) -> Result<Recover
     // A peer's address serves as its name until the peer reports the real name.
     let named = config.named.iter().map(|(id, addr)| (id.to_string(), addr.clone()));
     let unnamed = config.unnamed.iter().map(|addr| (addr.clone(), addr.clone()));
-    let members: BTreeMap<_, _> = named.chain(unnamed).chain([(site.id.to_string(), own.to_owned())]).collect();
+    let members = named.chain(unnamed).chain([(site.id.to_string(), own.to_owned())]).collect();
     let dir = site.open_data_dir(PROTOCOL, &members)?;
     let path = dir.log();
     let mut log = open_log(&path)?;

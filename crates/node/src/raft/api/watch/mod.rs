@@ -30,8 +30,8 @@
 //! The client resumes at another node. A stream also ends so when its caller loses the permission, and the next request gets the reason.
 //!
 //! While writes keep arriving, sending changes takes at most an eighth of the node's time (`time_budget`). A watcher's memory is limited to
-//! three pages of events plus the kernel's send buffer (`WATCH_SEND_BUFFER` in `http::connection::hangup`). A watcher counts against the limit on watchers until its
-//! connection closes. The node notices immediately if the client closes or half-closes the connection.
+//! three pages of events plus the kernel's send buffer (`WATCH_SEND_BUFFER` in `http::connection::hangup`). A watcher counts against the
+//! limit on watchers until its connection closes. The node notices immediately if the client closes or half-closes the connection.
 //!
 //! `watchers` registers a watcher, and `stream` sends the changes to it. `pages` encodes them, and `time_budget` limits
 //! the time for that.

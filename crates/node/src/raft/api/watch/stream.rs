@@ -156,7 +156,7 @@ impl Hub<Watcher> {
         self.shared.is_stopped = true;
         self.queue(|_| true);
         for Watcher { cursor, connection, stall_start, .. } in self.close_all() {
-            if stall_start.is_some() {
+            if stall_start.is_some() && connection.parts.capacity() == 0 {
                 connection.abort.cancel();
             } else if !cursor.is_within_event() {
                 drop(connection.parts.try_send(Ok(events::keep_alive(cursor.after))));

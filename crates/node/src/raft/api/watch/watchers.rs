@@ -104,7 +104,8 @@ async fn follow(mut follower: Follower<Watcher>, spent: TimeSpent) {
         for blocked in blocked {
             tokio::spawn(release_later(Arc::clone(&follower.engine), blocked));
         }
-        // The connections on this thread were woken before this task, so `spent` includes their sending. Other threads add theirs later.
+        // The connections on this thread were woken before this task, so `spent` includes their sending. Other threads add theirs
+        // later. It counts too, because writers share those threads.
         let took = took + spent.take();
         let version = *follower.published.borrow();
         if !writes.continues(version, Instant::now()) {

@@ -100,9 +100,10 @@ impl Session {
         let is_cut_off = node.outages.is_reported();
         let current = if is_cut_off { None } else { node.latest_version(READ_TIMEOUT).await.ok() };
         loop {
-            let published = node.watchers.published_version();
-            let now = published.max(current.unwrap_or(0));
             let is_accepted = self.etcd.watches.engine.with_hub(|hub| {
+                // Read under the lock, because a round on the machine's thread could otherwise send a later version first.
+                let published = node.watchers.published_version();
+                let now = published.max(current.unwrap_or(0));
                 let accepts = hub.accepts_requests(self.id);
                 if accepts {
                     for one in requests {
