@@ -73,6 +73,7 @@ def live(seed: int, options: argparse.Namespace) -> Outcome:
     with tempfile.TemporaryDirectory(prefix="netbelt-lives.") as home:
         # The user's keys, proxies and other variables must not apply.
         variables = {"PATH": os.environ["PATH"], "HOME": home, "TMPDIR": home, "PYTHONPATH": str(HERE.parent / "etcd")}
+        variables["NETBELT_THREADED"] = os.environ.get("NETBELT_THREADED", "")
         command = [*APART, "sh", "-c", prepare, "sh", *life]
         done = subprocess.run(command, env=variables, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
     return Outcome(seed, done.returncode == 0, time.monotonic() - began, done.stdout)

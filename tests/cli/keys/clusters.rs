@@ -10,7 +10,9 @@ use netbelt_os::lock::Mutex;
 
 use super::{Keys, has, succeeded};
 use crate::common::cluster::{Cluster, reserve_port};
+use crate::common::http::Http;
 use crate::common::net::Net;
+use crate::common::system::{client_threads, has_proc};
 use crate::common::{
     Process, Server, TestNode, belt_view, bully_elect, data_dir, eventually, raft_ctl, raft_node, replica_node, run,
     run_with,
@@ -66,6 +68,36 @@ fn replica_node_and_bully_elect_take_the_same_key() {
             client("restore", "{\"key\":\"colour\",\"value\":\"green\"}\n");
             assert!(client("dump", "").contains("green"));
         }
+    }
+}
+
+#[test]
+fn peers_stay_on_the_thread_of_the_machine_with_and_without_tls() {
+    if !has_proc() {
+        return;
+    }
+    let keys = Keys::new();
+    for files in [&[][..], &["a"]] {
+        let cluster = Cluster::of_three_not_started();
+        let start = |number| {
+            let mut command = keys.on(cluster.command(number), files);
+            command.args(["--workers", "2"]);
+            TestNode::start(command)
+        };
+        let node = start(0);
+        let probe = |client: &mut Http| client.request("GET", "/health", &[], b"").unwrap();
+        let connect = || {
+            let mut client = Http::connect(node.addr).unwrap();
+            probe(&mut client);
+            client
+        };
+        // These take all places of the machine's thread, and the further thread starts with its first connection.
+        let mut clients = [(); 4].map(|()| connect());
+        let _peers = [1, 2].map(start);
+        eventually("a leader", || (probe(&mut clients[0]).status == 200).ok_or("there is none"));
+        assert_eq!(client_threads(node.process.pid()), 0);
+        let _fifth = connect();
+        assert_eq!(client_threads(node.process.pid()), 1);
     }
 }
 

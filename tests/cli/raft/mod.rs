@@ -40,6 +40,7 @@ mod restored_members;
 mod slips;
 mod store;
 mod switch;
+mod threads;
 mod upgrades;
 mod users;
 mod versions;

@@ -330,3 +330,17 @@ fn data_directory_of_other_program_is_rejected() {
     rejected.arg("rejected").arg(dir.path().join("n1"));
     run(rejected).expect(6).expect_stderr(&["belongs to raft-node n1"]);
 }
+
+#[test]
+fn start_and_return_of_an_emptied_node_wait_for_no_heartbeat() {
+    let mut replicas = Replicas::not_started(3, &[], false);
+    replicas.set_times(&["--heartbeat", "10m", "--election-timeout", "30m"]);
+    for number in 0..3 {
+        replicas.start(number);
+    }
+    let follower = (replicas.put_at_leader("colour", "green") + 1) % 3;
+    replicas.wait_same();
+    replicas.wipe(follower);
+    replicas.start(follower);
+    replicas.wait_for(follower, "colour", Some("green"));
+}

@@ -7,8 +7,8 @@ use netbelt_wire::time::Time;
 
 use super::node::{TestNode, leader, n, sent_to};
 use crate::one_way::Pinging;
-use crate::protocol::Input;
 use crate::protocol::testing::StepEffects;
+use crate::protocol::{Input, Observation};
 use crate::replica::{
     Ask, Body, Command, Config, Epoch, Event, Offset, Position, Promise, Record, Replica, Replication, RequestError,
     RequestId, RoleName, Rule, StateHash, Term, Timer,
@@ -333,4 +333,13 @@ fn ping_names_a_partner_only_while_its_heartbeats_arrive() {
     let ping = bench.machine.own_ping(bench.now);
     assert_eq!((ping.has_partner, ping.tenure), (false, Some(waited)));
     assert_eq!(Replica::ping_in(&Replica::message_of(ping)), Some(ping));
+}
+
+#[test]
+fn new_link_carries_a_heartbeat_only_after_the_start() {
+    let connect = |node: &mut TestNode| sent_to(&node.observe(Observation::Connected(n(2))), 2);
+    let mut node = TestNode::unstarted(Replica::recover(super::node::config(1), []).unwrap());
+    assert_matches!(connect(&mut node)[..], []);
+    node.step(Input::Started);
+    assert_matches!(connect(&mut node)[..], [Body::Alive { leader: None, .. }]);
 }

@@ -74,6 +74,18 @@ fn leader_frees_only_the_entries_that_all_followers_have() {
 }
 
 #[test]
+fn entries_that_all_followers_have_do_not_grow_with_the_data() {
+    let mut node = with_default_backlog(1, true);
+    for number in 1..=300 {
+        node.write(number, &number.to_string(), "v");
+        let last = node.machine.log().last().offset.0;
+        node.appended(2, last);
+        node.appended(3, last);
+    }
+    assert!(node.machine.log().len() < 35, "{}", node.machine.log().len());
+}
+
+#[test]
 fn follower_frees_only_the_entries_that_the_other_follower_has() {
     let kept_from = |of_third: Option<Position>| {
         let mut node = with_default_backlog(2, true);
