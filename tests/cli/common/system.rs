@@ -81,14 +81,14 @@ pub(crate) fn parent_of(pid: impl Display) -> Option<u32> {
     fact(pid, "PPid:", "ppid")?.parse().ok()
 }
 
-/// Returns the peak resident memory of a process in bytes. `ps` and gVisor have only the current value.
 /// Returns the number of a node's further threads for clients. Needs [`has_proc`].
 pub(crate) fn client_threads(pid: u32) -> usize {
-    let threads = std::fs::read_dir(proc(format!("{pid}/task"))).unwrap();
-    let names = threads.filter_map(|thread| std::fs::read_to_string(thread.ok()?.path().join("comm")).ok());
+    let threads = fs::read_dir(proc(format!("{pid}/task"))).unwrap();
+    let names = threads.filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("comm")).ok());
     names.filter(|name| name.starts_with("clients-")).count()
 }
 
+/// Returns the peak resident memory of a process in bytes. `ps` and gVisor have only the current value.
 pub(crate) fn peak_memory(pid: impl Display) -> u64 {
     let peak = fact(&pid, "VmHWM:", "rss").or_else(|| fact(&pid, "VmRSS:", "rss"));
     peak.expect("the process runs").parse::<u64>().unwrap() << 10

@@ -27,9 +27,9 @@ use crate::net::setting_names::SettingNames;
 use crate::raft::api::ServiceApi;
 use crate::raft::start;
 use crate::reply::Refusal;
-use crate::runtime::Error;
+pub use crate::runtime::Error;
 use crate::runtime::Site;
-pub use crate::runtime::Threads;
+use crate::runtime::Threads;
 
 const NAMES: SettingNames = SettingNames {
     peers: "Config::peers",
