@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Measures how the stores wait, start and use threads and memory. A ratio is netbelt's result divided by the peer's in the same round.
 
-Needs etcd, redis-server and redis-cli, and write_load beside the tools. The data is in BENCH_DIR, by default /dev/shm.
+Needs etcd, redis-server and redis-cli, and cargo for the load generator, unless WRITE_LOAD is its path.
+The data is in BENCH_DIR, by default /dev/shm.
 """
 
 import base64
@@ -17,10 +18,10 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 
-from commands import PEER, Bench, Run, main, output, post, shell
+from commands import PEER, ROOT, Bench, Run, main, output, post, shell
 from nodes import free_ports
 
 SO_TIMESTAMPNS = 35
@@ -58,6 +59,11 @@ class Member:
     def kill(self) -> None:
         self.process.kill()
         self.process.wait()
+
+
+@cache
+def write_load() -> str:
+    return output(f'name=servers.py root="{ROOT}" build_profile=release; . "$root/scripts/lib.sh"; find_load; echo "$WRITE_LOAD"').strip()
 
 
 def until(is_done: Callable[[], bool]) -> None:
@@ -135,7 +141,7 @@ class Servers(Bench):
         """One gRPC client writes to three nodes: raft-node, and etcd"""
 
         def run(leader: Member) -> dict[str, float]:
-            figures = output(f"{self.builds[0]}/write_load etcd 127.0.0.1:{leader.port} {self.size} 2 256")
+            figures = output(f"{write_load()} etcd 127.0.0.1:{leader.port} {self.size} 2 256")
             return {"writes/s": float(figures.split()[0])}
 
         yield from ((name, partial(run, leader)) for name, leader in self.store_leaders(3))
@@ -166,7 +172,7 @@ class Servers(Bench):
             for call, kind in ("write", "etcd"), ("read", "etcd-read-each"):
                 calls = 50_000
                 before = leader.nanoseconds()
-                line = f"{self.builds[0]}/write_load {kind} 127.0.0.1:{leader.port} {256 * self.size} 60 256"
+                line = f"{write_load()} {kind} 127.0.0.1:{leader.port} {256 * self.size} 60 256"
                 elapsed = shell(f"LOAD_CALLS={calls} {line}")["ms"]
                 spent = {thread: (now - before.get(thread, 0)) / 1000 / calls for thread, now in leader.nanoseconds().items()}
                 results[f"us a {call}, machine"] = spent[leader.process.pid]
@@ -176,7 +182,7 @@ class Servers(Bench):
 
         for name, build, workers in [*((build, build, 4) for build in self.builds), (PEER, self.builds[-1], 1)]:
             leader = leader_of(self.cluster(f"{build}/raft-node", 3, f"--workers {workers} --busy-poll 0s"))
-            shell(f"{build}/write_load fill 127.0.0.1:{leader.port} 10000 256")
+            shell(f"{write_load()} fill 127.0.0.1:{leader.port} 10000 256")
             yield name, partial(run, leader)
 
     def time_start(self, program: str) -> dict[str, float]:
