@@ -9,9 +9,12 @@ use std::cmp::Ordering;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 const HEAD_BYTES: usize = 16;
+/// The longest key that a [`KeyCopier`] copies, and its largest buffer.
+const MAX_COPIED_BYTES: usize = 128;
+const MAX_BUFFER_BYTES: usize = 4096;
 
 /// A map key that sorts in the order of its bytes.
 #[derive(Clone, Debug)]
@@ -53,6 +56,30 @@ impl Key {
             Whole::Short(_) => Bytes::copy_from_slice(self),
             Whole::Long(bytes) => Bytes::from_owner(Arc::clone(bytes)),
         }
+    }
+}
+
+/// Turns the keys of a list into bytes. They share buffers, because an allocation for each would be a third of the work.
+///
+/// One key keeps its whole buffer alive, so a buffer is no larger than the keys before it.
+#[derive(Debug, Default)]
+pub struct KeyCopier {
+    buffer: BytesMut,
+    copied: usize,
+}
+
+impl KeyCopier {
+    pub fn bytes_of(&mut self, key: &Key) -> Bytes {
+        let before = self.copied;
+        self.copied += key.len();
+        if key.len() > MAX_COPIED_BYTES.min(before) {
+            return key.to_bytes();
+        }
+        if self.buffer.capacity() < key.len() {
+            self.buffer = BytesMut::with_capacity(before.min(MAX_BUFFER_BYTES));
+        }
+        self.buffer.extend_from_slice(key);
+        self.buffer.split().freeze()
     }
 }
 
@@ -165,6 +192,16 @@ mod tests {
     #[test]
     fn key_takes_32_bytes_of_a_tree_node() {
         assert_eq!(size_of::<Key>(), 32);
+    }
+
+    #[test]
+    fn keys_of_a_list_share_buffers() {
+        let keys: Vec<_> = (0..1000).map(|number| format!("key/{number:06}")).collect();
+        let mut copier = KeyCopier::default();
+        let copies: Vec<_> = keys.iter().map(|key| copier.bytes_of(&Key::new(key.as_bytes()))).collect();
+        assert_eq!(copies, keys);
+        let gaps = copies.windows(2).filter(|pair| pair[0].as_ptr_range().end != pair[1].as_ptr()).count();
+        assert!(gaps < 20, "{gaps}");
     }
 
     proptest! {

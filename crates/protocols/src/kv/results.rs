@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::changes::{Position, Step};
+use super::key::KeyCopier;
 use super::past::Past;
 use super::record::{Item, Record};
 use super::request::{MAX_REPLY_BYTES, MAX_REPLY_ITEMS, OpResult};
@@ -133,19 +134,20 @@ impl<'a> Replay<'a> {
         let mut count = 0;
         let is_within = |(lowest, highest): (u64, u64), version| (lowest..=highest).contains(&version);
         let is_by_key = get.order == Order::Key || get.limit == 0;
+        let mut keys = KeyCopier::default();
         let mut unsorted = Vec::new();
         past.visit(&get.span, is_by_key && get.descending, |key, record| {
             count += u64::from(get.count);
             if !found.more && is_within(get.versions, record.current.version) && is_within(get.created, record.created)
             {
-                if is_by_key { found.push(key.to_bytes(), &record) } else { unsorted.push((key, record)) }
+                if is_by_key { found.push(keys.bytes_of(key), &record) } else { unsorted.push((key, record)) }
             }
             if found.more && !get.count { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
         unsorted
             .sort_by(|(_, a), (_, b)| if get.descending { compare(get.order, b, a) } else { compare(get.order, a, b) });
         for (key, record) in unsorted {
-            found.push(key.to_bytes(), &record);
+            found.push(keys.bytes_of(key), &record);
         }
         Some(OpResult::Get { version, count, items: found.items, more: found.more })
     }

@@ -7,10 +7,10 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use netbelt_protocols::kv::Key;
 use netbelt_protocols::kv::holds::Hold;
 use netbelt_protocols::kv::record::Record;
 use netbelt_protocols::kv::txn::{Get, Order, Span};
+use netbelt_protocols::kv::{Key, KeyCopier};
 
 use super::context::{Context, results_lost};
 use super::convert::key_value;
@@ -98,6 +98,7 @@ struct Selection {
     charge: Charge,
     may_overdraw: bool,
     hold: Option<Hold>,
+    keys: KeyCopier,
 }
 
 impl Selection {
@@ -114,6 +115,7 @@ impl Selection {
             charge: context.share.open(Kind::Message),
             may_overdraw: context.may_overdraw(),
             hold: None,
+            keys: KeyCopier::default(),
         }
     }
 
@@ -172,12 +174,14 @@ impl Visitor for Selection {
         if !is_match || limit == 0 || (self.matches > limit && is_in_key_order(&self.get)) {
             return 1;
         }
-        let kv = selected(key, record, needs_values(&self.get));
+        let has_value = needs_values(&self.get);
         if is_in_key_order(&self.get) {
+            let kv = selected(self.keys.bytes_of(key), record, has_value);
             self.page_end = (self.matches == limit).then(|| (key.to_bytes(), self.count));
             self.keep_or_measure(kv);
         } else {
-            self.kvs.push(kv);
+            // The sort drops most keys, and the others must not keep their buffers alive.
+            self.kvs.push(selected(key.to_bytes(), record, has_value));
         }
         COST_OF_SELECTING
     }
@@ -234,7 +238,8 @@ impl Rest {
         if self.unread.records == 0 {
             return Ok(None);
         }
-        let mut batch = Batch { get: self.get.clone(), left: self.unread.records, kvs: Vec::new() };
+        let mut batch =
+            Batch { get: self.get.clone(), left: self.unread.records, kvs: Vec::new(), keys: KeyCopier::default() };
         let version = self.version;
         let read = match mem::replace(&mut self.source, Source::Span(None)) {
             Source::Span(span) => {
@@ -268,6 +273,7 @@ struct Batch {
     get: Get,
     left: u64,
     kvs: Vec<KeyValue>,
+    keys: KeyCopier,
 }
 
 impl Visitor for Batch {
@@ -275,7 +281,7 @@ impl Visitor for Batch {
         if !is_match(&self.get, record) {
             return 1;
         }
-        let kv = selected(key, record, !self.get.keys_only);
+        let kv = selected(self.keys.bytes_of(key), record, !self.get.keys_only);
         let cost = memory(&kv).div_ceil(BATCH_BYTES / SLICE_COST);
         self.kvs.push(kv);
         self.left -= 1;
@@ -300,8 +306,8 @@ fn is_match(get: &Get, record: &Record) -> bool {
     is_within(get.versions, record.current.version) && is_within(get.created, record.created)
 }
 
-fn selected(key: &Key, record: &Record, has_value: bool) -> KeyValue {
-    let kv = key_value(key.to_bytes(), record);
+fn selected(key: Bytes, record: &Record, has_value: bool) -> KeyValue {
+    let kv = key_value(key, record);
     if has_value { kv } else { KeyValue { value: Bytes::new(), ..kv } }
 }
 
