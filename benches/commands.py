@@ -171,12 +171,18 @@ class Bench:
 
     def row_change(self) -> Iterator[tuple[str, Run]]:
         """One change in 100,000 files: sync-peer once in both directions, and unison"""
+
+        def run(here: str, there: str, script: str) -> dict[str, float]:
+            # sync-peer reads a file only once it has been unchanged for 2 s, because a program may still be writing it.
+            shell(f"echo more >>{here}/0/7/700; sleep 2.1")
+            return shell(f"{script}; cmp {here}/0/7/700 {there}/0/7/700")
+
         for number, name in enumerate([*self.builds, PEER]):
             here, there = f"a{number}", f"./b{number}"
             self.make_tree(here, 100_000)
             script = f"HOME=$PWD unison {here} {there} -batch -silent" if name == PEER else f"{name}/sync-peer once {here} --with {there} --timeout 1h"
             shell(f"mkdir {there}; {script}; sleep 2; {script}; {script}")
-            yield name, self.timed(f"echo more >>{here}/0/7/700; {script}; cmp {here}/0/7/700 {there}/0/7/700")
+            yield name, partial(run, here, there, script)
 
     def row_unchanged(self) -> Iterator[tuple[str, Run]]:
         """50,000 unchanged files: sync-peer once in both directions, and rsync -a"""

@@ -84,20 +84,20 @@ fn peers_stay_on_the_thread_of_the_machine_with_and_without_tls() {
             command.args(["--workers", "2"]);
             TestNode::start(command)
         };
-        let node = start(0);
-        let probe = |client: &mut Http| client.request("GET", "/health", &[], b"").unwrap();
-        let connect = || {
-            let mut client = Http::connect(node.addr).unwrap();
-            probe(&mut client);
+        let mut node = start(0);
+        let addr = node.addr;
+        let begin_request = |()| {
+            let mut client = Http::connect(addr).unwrap();
+            client.send("GET /health HTTP/1.1\r\n").unwrap();
             client
         };
         // These take all places of the machine's thread, and the further thread starts with its first connection.
-        let mut clients = [(); 4].map(|()| connect());
+        let _clients = [(); 4].map(begin_request);
         let _peers = [1, 2].map(start);
-        eventually("a leader", || (probe(&mut clients[0]).status == 200).ok_or("there is none"));
+        node.process.err.line_with(", leader n");
         assert_eq!(client_threads(node.process.pid()), 0);
-        let _fifth = connect();
-        assert_eq!(client_threads(node.process.pid()), 1);
+        let _more_clients = [(); 5].map(begin_request);
+        eventually("a further thread", || (client_threads(node.process.pid()) == 1).ok_or("there is none"));
     }
 }
 

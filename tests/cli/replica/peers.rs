@@ -338,9 +338,9 @@ fn start_and_return_of_an_emptied_node_wait_for_no_heartbeat() {
     for number in 0..3 {
         replicas.start(number);
     }
-    let follower = (replicas.put_at_leader("colour", "green") + 1) % 3;
+    let follower = (replicas.put_at_leader("count", "7") + 1) % 3;
     replicas.wait_same();
     replicas.wipe(follower);
     replicas.start(follower);
-    replicas.wait_for(follower, "colour", Some("green"));
+    replicas.wait_for(follower, "count", Some("7"));
 }

@@ -177,6 +177,9 @@ fn file_that_grows_during_its_read_is_published_once() {
 fn unchanged_directory_is_scanned_only_with_other_rules_or_on_request() {
     for has_other_rules in [false, true] {
         let mut net = Net::with_files(1, &[("same/a", "1"), ("edited/b", "1"), (".syncignore", "*.tmp\n")], LONG);
+        // The index trusts the times of a file only after a scan at which the file was old.
+        net.engine_mut(0).scan_all();
+        net.run(LONG);
         net.stop(0, true);
         net.save(0, "edited/b", "22");
         net.advance_time(LONG);
