@@ -95,7 +95,7 @@ group_lints() {
     ! can_run actionlint || set -- "$@" 'actionlint .github/workflows/*.yml'
     ! can_run ruff || set -- "$@" 'ruff check --no-cache benches scripts tests'
     ! can_run mypy || set -- "$@" 'mypy --strict --ignore-missing-imports --cache-dir /dev/null benches/backup.py benches/commands.py \
-        benches/floating_address.py benches/libtorrent_node.py benches/memory.py benches/network.py benches/servers.py benches/soak.py benches/store.py benches/sync_backup.py benches/users.py \
+        benches/floating_address.py benches/libtorrent_node.py benches/memory.py benches/network.py benches/daemons.py benches/soak.py benches/store.py benches/sync_backup.py benches/users.py \
         scripts/*.py scripts/*/*.py' \
         'mypy --strict --cache-dir /dev/null tests/etcd/processes.py tests/exclusions.py tests/lives/*.py'
     ! can_run python3 || scripts/generate/chart.py | cmp - docs/pictures/ratios.svg ||

@@ -63,7 +63,7 @@ class Member:
 
 @cache
 def write_load() -> str:
-    return output(f'name=servers.py root="{ROOT}" build_profile=release; . "$root/scripts/lib.sh"; find_load; echo "$WRITE_LOAD"').strip()
+    return output(f'name=daemons.py root="{ROOT}" build_profile=release; . "$root/scripts/lib.sh"; find_load; echo "$WRITE_LOAD"').strip()
 
 
 def until(is_done: Callable[[], bool]) -> None:
