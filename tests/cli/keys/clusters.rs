@@ -84,7 +84,7 @@ fn peers_stay_on_the_thread_of_the_machine_with_and_without_tls() {
             command.args(["--workers", "2"]);
             TestNode::start(command)
         };
-        let mut node = start(0);
+        let node = start(0);
         let addr = node.addr;
         let begin_request = |()| {
             let mut client = Http::connect(addr).unwrap();
