@@ -176,23 +176,22 @@ fn file_that_grows_during_its_read_is_published_once() {
 #[test]
 fn unchanged_directory_is_scanned_only_with_other_rules_or_on_request() {
     for has_other_rules in [false, true] {
-        let mut net = Net::with_files(1, &[("same/a", "1"), ("edited/b", "1"), (".syncignore", "*.tmp\n")], LONG);
+        let mut net = Net::with_files(1, &[("same/inner/a", "1"), ("edited/b", "1"), (".syncignore", "*.tmp\n")], LONG);
         // The index trusts the times of a file only after a scan at which the file was old.
         net.engine_mut(0).scan_all();
         net.run(LONG);
         net.stop(0, true);
-        net.save(0, "edited/b", "22");
+        net.write_bytes(0, &path("edited/b"), b"22", 0).unwrap();
         net.advance_time(LONG);
         let walk = Walk::of(&net.peers[0].disk.editor(), &[]);
         if has_other_rules {
-            net.save(0, ".syncignore", "*.tmp\n*.o\n");
+            net.write_bytes(0, &path(".syncignore"), b"*.tmp\n*.o\n", 0).unwrap();
         }
-        // Only a scan of the directory finds this file.
-        net.save(0, "same/after the walk", "1");
+        // Only a scan of `same` finds this file, because the times of `same` itself do not change.
+        net.save(0, "same/inner/after the walk", "1");
         net.is_watched = false;
         net.start(0);
         net.engine_mut(0).rely_on(&walk);
-        net.engine_mut(0).set_unwatched([RelPath::root()].into());
         net.engine_mut(0).scan_once();
         net.run(LONG);
         let size = |net: &Net, name| match net.engine(0).history().tree().at(&path(name))?.entry {
@@ -200,11 +199,11 @@ fn unchanged_directory_is_scanned_only_with_other_rules_or_on_request() {
             _ => None,
         };
         assert_eq!(
-            [size(&net, "edited/b"), size(&net, "same/after the walk")],
+            [size(&net, "edited/b"), size(&net, "same/inner/after the walk")],
             [Some(2), has_other_rules.then_some(1)]
         );
         net.engine_mut(0).scan_all();
         net.run(LONG);
-        assert_eq!(size(&net, "same/after the walk"), Some(1));
+        assert_eq!(size(&net, "same/inner/after the walk"), Some(1));
     }
 }
